@@ -22,7 +22,7 @@ use crate::bootstrap::{Bootstrap, request_identity};
 use crate::stored_membership::{Fenced, Membership};
 
 const MAJORITY_POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The delay before a fenced node first logs that it is still waiting for a majority of the other members.
+/// The delay before a node first logs that it is still waiting for a majority of the other members.
 const FIRST_REMINDER_DELAY: Duration = Duration::from_secs(5);
 const REMINDER_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -52,16 +52,15 @@ impl Bootstrap {
     }
 }
 
-/// Waits until each of this node's partitions has a leader with a majority. Records in `fenced` the partitions whose
-/// leaders lack, or may lack, entries that this node had committed. `anonymous` is a connection pool without this
-/// node's identity.
+/// Waits until each partition in `commits` has a leader that a majority confirms, and returns whether those leaders have
+/// the commits. `anonymous` is a connection pool without this node's identity. Logs `reminder` during a long wait.
 #[boxed]
 pub async fn wait_for_majority(
     anonymous: &Peers,
     seeds: BTreeSet<String>,
     commits: &KnownCommits,
-    fenced: &mut Fenced,
-) {
+    reminder: &str,
+) -> BTreeMap<PartitionId, CommitStatus> {
     let mut statuses: BTreeMap<PartitionId, CommitStatus> = BTreeMap::new();
     let mut remind_at = Instant::now() + FIRST_REMINDER_DELAY;
     let mut peers = Vec::new();
@@ -79,15 +78,18 @@ pub async fn wait_for_majority(
         statuses.extend(join_all(requests).await.into_iter().flatten());
         let missing = commits.partitions().count() - statuses.len();
         if missing == 0 {
-            break;
+            return statuses;
         }
         if Instant::now() >= remind_at {
             remind_at = Instant::now() + REMINDER_INTERVAL;
-            let message = fenced_node_message(fenced);
-            tracing::error!(partitions_without_majority = missing, "{message}");
+            tracing::error!(partitions_without_majority = missing, "{reminder}");
         }
         tokio::time::sleep(MAJORITY_POLL_INTERVAL).await;
     }
+}
+
+/// Records in `fenced` the partitions whose leaders lack, or may lack, entries that this node had committed.
+pub fn record_lost_commits(fenced: &mut Fenced, statuses: BTreeMap<PartitionId, CommitStatus>) {
     for (partition, status) in statuses {
         match status {
             _ if fenced.lost.contains(&partition.0) => {}

@@ -2,31 +2,25 @@
 //!
 //! Data is quarantined only if the other members form a majority without this node. Otherwise the data may be needed.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
-use bytes::Bytes;
 use levada_cluster::{Fenced, StartError, rejoin};
 use levada_replica::KnownCommits;
-use levada_router::method;
-use levada_rpc::{Class, Identity, Peers};
+use levada_rpc::{Identity, Peers};
 use levada_storage::DataDir;
 use levada_types::NodeId;
-use tokio::time::Instant;
 
 use crate::environment::Environment;
 use crate::options::NodeOptions;
 use crate::start_phase::StartPhase;
 
-/// Timeout of querying another member whether the cluster has a majority without this node.
-const MAJORITY_RPC_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long the node waits for a member to confirm a majority. After a power failure, all members may be starting at
 /// the same time.
 const MAJORITY_WAIT_MAX: Duration = Duration::from_secs(60);
-/// Delay between two queries for the majority.
-const MAJORITY_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Maximum number of attempts to lock the data directory, which take 10 s in total.
 const LOCK_ATTEMPTS_MAX: u32 = 200;
 const LOCK_RETRY_DELAY: Duration = Duration::from_millis(50);
@@ -58,9 +52,8 @@ pub(crate) async fn replace_fenced_data(
     mut node: FencedNode,
 ) -> Result<(), StartError> {
     tracing::error!("{}", node.fenced.reason);
-    (environment.on_start_phase)(StartPhase::Fenced(rejoin::fenced_node_message(
-        &node.fenced,
-    )));
+    let message = rejoin::fenced_node_message(&node.fenced);
+    (environment.on_start_phase)(StartPhase::Fenced(message.clone()));
     let dir = reopen_data_dir(&options.data_dir).await;
     let dir = dir.ok_or_else(|| StartError::DataDir(CANNOT_OPEN_MESSAGE.to_owned()))?;
     let peers = anonymous_peers(environment, node.cluster);
@@ -70,7 +63,8 @@ pub(crate) async fn replace_fenced_data(
         .chain(&options.members)
         .cloned()
         .collect();
-    rejoin::wait_for_majority(&peers, seeds, &node.commits, &mut node.fenced).await;
+    let statuses = rejoin::wait_for_majority(&peers, seeds, &node.commits, &message).await;
+    rejoin::record_lost_commits(&mut node.fenced, statuses);
     let space = environment.space.clone();
     let quarantine = move || rejoin::quarantine_fenced_data(dir, node.fenced, &*space);
     let result = environment.host.blocking.run(quarantine).await;
@@ -104,45 +98,23 @@ pub(crate) async fn replace_damaged_data(
     Ok(())
 }
 
-/// Whether the cluster has a majority without this node, as confirmed by a member that has just reached that majority.
+/// Whether the cluster has a majority without this node, as confirmed by the catalog's leader.
 async fn has_majority_without_self(environment: &Environment, options: &NodeOptions) -> bool {
     let Some(dir) = reopen_data_dir(&options.data_dir).await else {
         return false;
     };
     let peers = anonymous_peers(environment, dir.node().cluster_id.unwrap_or(0));
-    let others: Vec<&String> = options
-        .members
-        .iter()
-        .filter(|address| **address != options.peers_address)
-        .collect();
-    let deadline = Instant::now() + MAJORITY_WAIT_MAX;
-    while !others.is_empty() {
-        let requests = others.iter().map(|address| {
-            let peer = peers.get(address);
-            async move {
-                peer.call(
-                    Class::Request,
-                    method::CATCH_UP_CATALOG,
-                    0,
-                    Bytes::new(),
-                    MAJORITY_RPC_TIMEOUT,
-                )
-                .await
-                .is_ok()
-            }
-        });
-        if futures::future::join_all(requests).await.contains(&true) {
-            return true;
-        }
-        if Instant::now() >= deadline {
-            break;
-        }
-        tracing::warn!(
-            "waiting for another member to confirm that the cluster has a majority without this node"
-        );
-        tokio::time::sleep(MAJORITY_RETRY_DELAY).await;
+    let mut others = BTreeSet::from_iter(options.members.iter().cloned());
+    others.remove(&options.peers_address);
+    if others.is_empty() {
+        return false;
     }
-    false
+    let commits = KnownCommits::catalog_only();
+    let reminder = "waiting for the other members to form a majority without this node; start any that are down";
+    let majority = rejoin::wait_for_majority(&peers, others, &commits, reminder);
+    tokio::time::timeout(MAJORITY_WAIT_MAX, majority)
+        .await
+        .is_ok()
 }
 
 /// Reopens the data directory after a failed start. Retries, because tasks of that start may still hold the lock.

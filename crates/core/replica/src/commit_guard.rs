@@ -114,6 +114,11 @@ impl KnownCommits {
         Self(partitions.into_iter().map(commit).collect())
     }
 
+    /// Only the catalog, without a commit, for a node whose log cannot be trusted.
+    pub fn catalog_only() -> Self {
+        Self([(PartitionId::CATALOG, None)].into())
+    }
+
     /// The partitions that have a replica in the log.
     pub fn partitions(&self) -> impl Iterator<Item = PartitionId> {
         self.0.keys().copied()

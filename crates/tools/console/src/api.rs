@@ -259,7 +259,7 @@ struct ErrorBody {
     error: Option<Box<ErrorBody>>,
 }
 
-/// Many services report missing resources and denied access with status 400, so the error code takes precedence.
+/// Many services report missing resources, denied access and throttling with status 400, so the error code takes precedence.
 fn decode_error(status: u16, body: &[u8]) -> PageError {
     let mut outer: ErrorBody = decode_json(body)
         .or_else(|_| decode_xml(body))
@@ -273,7 +273,7 @@ fn decode_error(status: u16, body: &[u8]) -> PageError {
     let status = match code {
         "AccessDenied" | "AccessDeniedException" => 403,
         "QueueDoesNotExist" | "ResourceNotFoundException" => 404,
-        "ValidationError" if why.ends_with("does not exist") => 404,
+        "Throttling" | "ThrottlingException" => 429,
         _ if status < 400 => 400,
         _ => status,
     };
@@ -296,6 +296,11 @@ mod tests {
                 400,
                 r#"{"__type":"AccessDeniedException","Message":"a<b"}"#,
                 403,
+            ),
+            (
+                400,
+                r#"{"__type":"ThrottlingException","message":"a<b"}"#,
+                429,
             ),
             (
                 409,

@@ -34,7 +34,7 @@ pub trait Documents: Send + Sync {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{why}")]
 pub struct PageError {
-    /// The HTTP status: 404 if not found, 403 if access is denied, 503 if no node responds.
+    /// The HTTP status: 400 if the input is invalid, 403 if access is denied, 404 if not found, 503 if no node responds.
     pub status: u16,
     /// The error message.
     pub why: String,

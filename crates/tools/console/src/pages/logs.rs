@@ -35,10 +35,12 @@ fn retention(group: &Group) -> String {
 }
 
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
-    let prefix = view.query.get("q");
-    let groups = match logs::list(view, prefix, view.query.get("after")).await {
+    let (prefix, after) = (view.query.get("q"), view.query.get("after"));
+    let groups = match logs::list(view, prefix, after).await {
         // No name has an invalid prefix.
-        Err(error) if error.why.contains("logGroupNamePrefix") => logs::Groups::default(),
+        Err(error) if error.status == 400 && prefix.is_some() && after.is_none() => {
+            logs::Groups::default()
+        }
         groups => groups?,
     };
     let rows = groups.log_groups.iter().map(|group| {

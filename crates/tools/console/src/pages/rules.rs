@@ -46,11 +46,13 @@ fn test_link(view: &View<'_>) -> Html {
 }
 
 pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
-    let (bus, prefix) = (bus(view), view.query.get("q"));
-    let input = json!({ "EventBusName": bus, "NamePrefix": prefix, "NextToken": view.query.get("after"), "Limit": PAGE_SIZE });
+    let (bus, prefix, after) = (bus(view), view.query.get("q"), view.query.get("after"));
+    let input = json!({ "EventBusName": bus, "NamePrefix": prefix, "NextToken": after, "Limit": PAGE_SIZE });
     let rules = match EVENTS.call::<Rules>(view, "ListRules", input).await {
         // No name has an invalid prefix.
-        Err(error) if error.why.contains("namePrefix") => Rules::default(),
+        Err(error) if error.status == 400 && prefix.is_some() && after.is_none() => {
+            Rules::default()
+        }
         rules => rules?,
     };
     let buses: Buses = EVENTS

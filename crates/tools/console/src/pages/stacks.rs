@@ -136,9 +136,12 @@ pub(crate) async fn all(view: &View<'_>) -> Result<Page, PageError> {
 }
 
 async fn describe(view: &View<'_>, name: &str) -> Result<Stack, PageError> {
-    let mut list: Stacks = CLOUDFORMATION
-        .call(view, "DescribeStacks", Params::of("StackName", name))
-        .await?;
+    let params = Params::of("StackName", name);
+    let mut list: Stacks = match CLOUDFORMATION.call(view, "DescribeStacks", params).await {
+        // CloudFormation reports a missing stack as a validation error, and the name is the only parameter.
+        Err(error) if error.status == 400 => Stacks::default(),
+        list => list?,
+    };
     list.stacks.pop().ok_or_else(|| PageError {
         status: 404,
         why: format!("the stack {name} does not exist"),

@@ -75,7 +75,7 @@ pub use members::{DiskHealth, Members};
 pub use partition_events::handle_partition_events;
 pub use pending_receives::{PendingReceive, PendingReceives, PollTicket};
 pub use reclaim::reclaim_space;
-pub use records::{BlockRead, Records};
+pub use records::{BlockRead, FetchFailure, Records};
 pub use resolver::NO_RELEASE_CANARY;
 pub use resource_name::resource_name;
 pub use route::{PendingChanges, Route};

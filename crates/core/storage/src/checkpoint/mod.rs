@@ -156,15 +156,17 @@ impl CheckpointError {
 
 /// Runs calls to the database in `dir`, and classifies their error or panic.
 fn call_sled<T>(dir: &Path, call: impl FnOnce() -> sled::Result<T>) -> Result<T, CheckpointError> {
+    let after_panic = |reason| match check_system(dir) {
+        Ok(()) => (true, reason),
+        Err(error) => (false, error.to_string()),
+    };
     let (is_damage, reason) = match catch_unwind(AssertUnwindSafe(call)) {
         Ok(Ok(value)) => return Ok(value),
         Ok(Err(sled::Error::Io(error))) => (is_damage(&error), error.to_string()),
+        // This is also how sled reports a panic of its own threads.
+        Ok(Err(error @ sled::Error::ReportableBug(_))) => after_panic(error.to_string()),
         Ok(Err(error)) => (true, error.to_string()),
-        // A corrupt file can trigger assertions in sled.
-        Err(panic) => match check_system(dir) {
-            Ok(()) => (true, crate::fatal::panic_text(&*panic)),
-            Err(error) => (false, error.to_string()),
-        },
+        Err(panic) => after_panic(crate::fatal::panic_text(&*panic)),
     };
     Err(CheckpointError::new(dir, is_damage, reason))
 }

@@ -253,7 +253,7 @@ fn operator_token() -> Option<String> {
             .unwrap_or("levada-data"),
     );
     let data = levada_client::expand_home(&data).ok()?;
-    let token = std::fs::read_to_string(data.join(OPERATOR_TOKEN_FILE)).ok()?;
+    let token = levada_types::read_text(data.join(OPERATOR_TOKEN_FILE)).ok()?;
     let token = token.trim();
     let is_valid = !token.is_empty() && token.bytes().all(|byte| byte.is_ascii_alphanumeric());
     is_valid.then(|| token.to_owned())

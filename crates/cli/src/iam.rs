@@ -73,8 +73,8 @@ pub(crate) async fn run(command: Command) -> Result<(), Error> {
 
 async fn trust(issuer: Issuer) -> Result<(), Error> {
     let keys = issuer.keys.as_ref().map(|path| {
-        let failed = |e: &dyn std::fmt::Display| Error::Message(format!("{}: {e}", path.display()));
-        levada_types::text_of(std::fs::read(path).map_err(|e| failed(&e))?).map_err(|e| failed(&e))
+        levada_types::read_text(path)
+            .map_err(|e| Error::Message(format!("{}: {e}", path.display())))
     });
     let keys = keys.transpose()?;
     let client = issuer.common.node.client().await?;

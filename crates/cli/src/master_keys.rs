@@ -70,12 +70,16 @@ pub(crate) fn master_keys(
 }
 
 fn read(path: &Path) -> Result<Arc<dyn MasterKey>, MasterKeyError> {
-    let bytes = std::fs::read(path).map_err(|error| MasterKeyError::Unreadable {
+    let unreadable = |error| MasterKeyError::Unreadable {
         path: path.to_owned(),
         error,
+    };
+    // The file may contain the raw bytes of the key.
+    let bytes = std::fs::read(path).map_err(unreadable)?;
+    let key = LocalKey::parse(&bytes).ok_or_else(|| match levada_types::text_of(&bytes) {
+        Ok(_) => MasterKeyError::NoKey(path.display().to_string()),
+        Err(error) => unreadable(std::io::Error::other(error)),
     })?;
-    let key = LocalKey::parse(&bytes);
-    let key = key.ok_or_else(|| MasterKeyError::NoKey(path.display().to_string()))?;
     Ok(Arc::new(key))
 }
 
@@ -159,5 +163,29 @@ impl MasterKey for KmsKey {
         let key = <[u8; 32]>::try_from(key)
             .map_err(|_| "the data key that KMS decrypted is not 32 bytes long".to_owned())?;
         Ok(DataKey::new(key))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn key_file_may_have_a_byte_order_mark_and_an_undecodable_one_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("master.key");
+        let load = |bytes: &[u8]| {
+            std::fs::write(&path, bytes).unwrap();
+            read(&path).err().map(|error| error.to_string())
+        };
+        assert_eq!(
+            load(format!("\u{feff}{}", "ab".repeat(32)).as_bytes()),
+            None
+        );
+        assert!(
+            load(b"\xfc")
+                .unwrap()
+                .contains("master.key cannot be read: line 1 is not UTF-8")
+        );
     }
 }

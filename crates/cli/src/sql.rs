@@ -1,12 +1,13 @@
 //! `levada sql`: SQL over streams, by Apache Flink on this machine or on a cluster.
 
 use std::collections::BTreeMap;
-use std::io::{self, IsTerminal as _, Read as _};
+use std::io::{self, IsTerminal as _};
 use std::path::PathBuf;
 
 use clap::Args;
 use levada_client::{Client, Settings};
 use levada_sql::{Access, Engine, FlinkInstallation, Form, From as Beginning, Query, SqlError};
+use levada_types::read_text_from;
 use thiserror::Error;
 
 use crate::connection::{ProfileArgs, resolve, variable};
@@ -105,8 +106,6 @@ pub(crate) enum Error {
     Client(#[from] levada_client::Error),
     #[error("{}: {error}", .file.display())]
     File { file: PathBuf, error: io::Error },
-    #[error("{}: {why}", .file.display())]
-    Text { file: PathBuf, why: String },
     #[error("invalid SQL Gateway URL {0:?}: {1}")]
     Gateway(String, levada_flink::BadAddress),
     #[error(
@@ -218,28 +217,14 @@ fn read(file: Option<PathBuf>, execute: Option<String>) -> Result<(String, Strin
     let Some(file) = file else {
         return Ok(("-e".to_owned(), execute.unwrap_or_default()));
     };
-    let mut bytes = Vec::new();
-    let is_input = file.as_os_str() == "-";
-    let read = if is_input {
-        io::stdin().take(FILE_BYTES_MAX).read_to_end(&mut bytes)
+    let text = if file.as_os_str() == "-" {
+        read_text_from(io::stdin(), FILE_BYTES_MAX)
     } else {
-        std::fs::File::open(&file)
-            .and_then(|open| open.take(FILE_BYTES_MAX).read_to_end(&mut bytes))
+        std::fs::File::open(&file).and_then(|open| read_text_from(open, FILE_BYTES_MAX))
     };
-    match read {
-        Err(error) => return Err(Error::File { file, error }),
-        Ok(length) if length as u64 == FILE_BYTES_MAX => {
-            let why = format!("the SQL file must be smaller than {FILE_BYTES_MAX} bytes");
-            return Err(Error::Text { file, why });
-        }
-        Ok(_) => {}
-    }
-    match levada_types::text_of(bytes) {
+    match text {
         Ok(text) => Ok((file.display().to_string(), text)),
-        Err(error) => Err(Error::Text {
-            file,
-            why: error.to_string(),
-        }),
+        Err(error) => Err(Error::File { file, error }),
     }
 }
 

@@ -27,7 +27,7 @@ use crate::private::{
 /// A text file in any encoding: lenient JSON, HOCON, XML, AWS profiles, a message in the console, a resource attribute or an identifier.
 pub fn text(data: &[u8]) -> bool {
     init_script(data);
-    let Ok(text) = text_of(data.to_vec()) else {
+    let Ok(text) = text_of(data) else {
         return false;
     };
     reason::of(&Message {
@@ -57,7 +57,7 @@ pub fn text(data: &[u8]) -> bool {
 fn init_script(data: &[u8]) {
     assert!(line_endings::normalize(data).len() <= data.len());
     let original = String::from_utf8_lossy(data).replace(['\r', '\0'], "");
-    let saved = format!("\u{feff}{}", original.replace('\n', "\r\n"));
+    let saved = original.replace('\n', "\r\n");
     assert_eq!(
         line_endings::normalize(saved.as_bytes()),
         original.as_bytes()

@@ -2,7 +2,7 @@
 //! at run time. Keys may have the spelling of version 1 or of version 2. As in ElasticMQ, durations are whole seconds,
 //! and a number without a unit is milliseconds.
 
-use levada_types::{QueueName, text_of};
+use levada_types::QueueName;
 use serde_json::json;
 
 use super::definitions::{ArnScope, Definitions, Queue, StringMap};
@@ -10,7 +10,7 @@ use super::hocon::{self, Found, Members, Problem, Value};
 use super::settings::{SETTINGS, Setting, Unit};
 
 /// Maximum size of a configuration file.
-const FILE_BYTES_MAX: usize = 1024 * 1024;
+pub(super) const FILE_BYTES_MAX: u64 = 1024 * 1024;
 /// The ARN prefix of a file's queues, until their real region and account are known.
 const PLACEHOLDER_ARN_PREFIX: &str = "arn:aws:sqs:elasticmq:000000000000:";
 /// The upper limit of `maxReceiveCount`.
@@ -36,17 +36,11 @@ struct DeadLetterTarget {
     receives_max: u64,
 }
 
-/// Reads a file's bytes.
+/// Reads a file's text.
 pub(super) fn read(
-    bytes: Vec<u8>,
+    text: &str,
     variable: &dyn Fn(&str) -> Option<String>,
 ) -> Result<Definitions, String> {
-    if bytes.len() > FILE_BYTES_MAX {
-        return Err(format!(
-            "the configuration file exceeds {FILE_BYTES_MAX} bytes"
-        ));
-    }
-    let text = text_of(bytes).map_err(|error| error.to_string())?;
     // Old editors on the Mac end lines by a carriage return alone.
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
     read_text(&text, variable).map_err(|problem| problem.to_string())
@@ -419,7 +413,7 @@ mod tests {
     use super::*;
 
     fn of(text: &str) -> Result<Definitions, String> {
-        read(text.as_bytes().to_vec(), &|_| None)
+        read(text, &|_| None)
     }
 
     fn attributes(queue: &Queue) -> Vec<(&str, &str)> {

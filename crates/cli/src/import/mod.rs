@@ -125,11 +125,13 @@ pub(crate) async fn run(options: Options) -> Result<ExitCode, Error> {
 
 fn read_file(path: &Path) -> Result<Definitions, Error> {
     let wrong = |why: String| Error::Message(format!("{}: {why}", path.display()));
-    let bytes = std::fs::read(path).map_err(|error| {
+    let file = std::fs::File::open(path).map_err(|error| {
         wrong(format!(
             "{error}; specify an ElasticMQ configuration file, or a server URL such as \
              http://localhost:9324"
         ))
     })?;
-    elasticmq::read(bytes, &|name| std::env::var(name).ok()).map_err(wrong)
+    let text = levada_types::read_text_from(file, elasticmq::FILE_BYTES_MAX)
+        .map_err(|error| wrong(error.to_string()))?;
+    elasticmq::read(&text, &|name| std::env::var(name).ok()).map_err(wrong)
 }

@@ -92,7 +92,7 @@ impl Api {
         let port = variable("KUBERNETES_SERVICE_PORT")?;
         let dir = Path::new(ACCOUNT_DIR);
         let read = |file: &str| {
-            std::fs::read(dir.join(file)).map_err(|e| {
+            levada_types::read_text(dir.join(file)).map_err(|e| {
                 Error::Message(format!(
                     "{}: {e}; give the pod a service account, and mount its token",
                     dir.join(file).display()
@@ -100,14 +100,14 @@ impl Api {
             })
         };
         Ok(Self {
-            tls: connector(&read("ca.crt")?)?,
+            tls: connector(read("ca.crt")?.as_bytes())?,
             host: variable("KUBERNETES_SERVICE_HOST")?,
             port: port.parse().map_err(|_| {
                 Error::Message(format!(
                     "KUBERNETES_SERVICE_PORT is not a valid port number: {port:?}"
                 ))
             })?,
-            token: String::from_utf8_lossy(&read("token")?).trim().to_owned(),
+            token: read("token")?.trim().to_owned(),
         })
     }
 

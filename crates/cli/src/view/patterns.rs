@@ -1,7 +1,5 @@
 //! `levada rules test` and `levada functions test-filter`.
 
-use std::io::Read as _;
-
 use clap::{Args, Subcommand};
 use levada_admin_model::patterns::PatternTest;
 use serde_json::json;
@@ -87,16 +85,6 @@ impl Sample {
 }
 
 fn read_input() -> Result<String, Error> {
-    let mut bytes = Vec::new();
-    if std::io::stdin()
-        .take(INPUT_BYTES_MAX + 1)
-        .read_to_end(&mut bytes)? as u64
-        > INPUT_BYTES_MAX
-    {
-        return Err(Error::Message(format!(
-            "the input exceeds {INPUT_BYTES_MAX} bytes"
-        )));
-    }
-    levada_types::text_of(bytes)
+    levada_types::read_text_from(std::io::stdin(), INPUT_BYTES_MAX)
         .map_err(|error| Error::Message(format!("failed to read standard input: {error}")))
 }

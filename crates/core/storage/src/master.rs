@@ -188,7 +188,7 @@ impl LocalKey {
         {
             return Some(Self::new(raw));
         }
-        let text = Zeroizing::new(text_of(bytes.to_vec()).ok()?);
+        let text = Zeroizing::new(text_of(bytes).ok()?);
         let text = text.as_bytes().trim_ascii();
         let bytes: Option<Vec<u8>> = match text.len() {
             KEY_HEX_DIGITS => from_hex(text),

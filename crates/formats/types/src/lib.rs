@@ -1,6 +1,6 @@
 //! Ids, names, time and limits that every layer shares.
 //!
-//! This crate is level 0: it depends on nothing of Levada and does no I/O, except that `clock` reads the time.
+//! This crate is level 0: it depends on nothing of Levada and does no I/O, except that `clock` reads the time and `text_file` reads files.
 
 pub mod attribute;
 mod backoff;
@@ -32,5 +32,5 @@ pub use number::Number;
 pub use opaque::OpaqueArc;
 pub use rate_limiter::RateLimiter;
 pub use span::SpanContext;
-pub use text_file::{NotText, text_of};
+pub use text_file::{NotText, bom_len, read_text, read_text_from, text_of};
 pub use time::Timestamp;

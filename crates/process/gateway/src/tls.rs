@@ -3,11 +3,13 @@
 //! Uses rustls with ring. Errors name the file and the problem. The current certificate stays in use until the files
 //! form a valid pair again, so they need not be replaced atomically.
 
+use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::{Duration, SystemTime};
 
+use levada_types::read_text_from;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier as _;
 use rustls::crypto::CryptoProvider;
@@ -36,9 +38,6 @@ pub enum TlsError {
         /// The I/O error.
         error: io::Error,
     },
-    /// The file exceeds the size limit.
-    #[error("{0} is larger than 1 MiB, the limit for a certificate or key file")]
-    TooLong(PathBuf),
     /// No certificate in the file.
     #[error("{0} contains no certificate in PEM format: expected -----BEGIN CERTIFICATE-----")]
     NoCertificate(PathBuf),
@@ -297,16 +296,13 @@ fn read_pair(certificate: &Path, key: &Path) -> Result<Pair, TlsError> {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    let unreadable = |error| TlsError::Unreadable {
-        path: path.to_owned(),
-        error,
-    };
-    if std::fs::metadata(path).map_err(unreadable)?.len() > FILE_BYTES_MAX {
-        return Err(TlsError::TooLong(path.to_owned()));
-    }
-    let text = levada_types::text_file::text_of(std::fs::read(path).map_err(unreadable)?);
-    text.map(String::into_bytes)
-        .map_err(|error| damaged(path, &error))
+    File::open(path)
+        .and_then(|file| read_text_from(file, FILE_BYTES_MAX))
+        .map(String::into_bytes)
+        .map_err(|error| TlsError::Unreadable {
+            path: path.to_owned(),
+            error,
+        })
 }
 
 fn is_encrypted(pem: &[u8]) -> bool {
@@ -459,5 +455,22 @@ mod tests {
         write(dir.path(), DAY);
         assert!(tls.reload().unwrap());
         assert_ne!(tls.resolver.pair().digest, old);
+    }
+
+    #[test]
+    fn files_may_have_a_byte_order_mark_and_undecodable_ones_are_named() {
+        let dir = files(DAY);
+        for name in ["c", "k"] {
+            let path = dir.path().join(name);
+            let marked = format!("\u{feff}{}", std::fs::read_to_string(&path).unwrap());
+            std::fs::write(&path, b"\xfc").unwrap();
+            let error = load_error(dir.path());
+            assert!(
+                error.contains(&format!("/{name}: line 1 is not UTF-8")),
+                "{error}"
+            );
+            std::fs::write(&path, marked).unwrap();
+            load(dir.path()).unwrap();
+        }
     }
 }

@@ -58,7 +58,7 @@ pub fn create(
     })?;
     let mut created = Vec::new();
     let key = if ca_key.exists() {
-        let pem = std::fs::read_to_string(&ca_key).map_err(|error| CertsError::File {
+        let pem = levada_types::read_text(&ca_key).map_err(|error| CertsError::File {
             path: ca_key.clone(),
             error,
         })?;

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::Read as _;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
@@ -17,7 +16,7 @@ use crate::pages::Pages;
 use crate::resource_types::resource_types;
 
 /// Allows for UTF-16.
-const FILE_BYTES_MAX: usize = 2 * TEMPLATE_BYTES_MAX;
+const FILE_BYTES_MAX: u64 = 2 * TEMPLATE_BYTES_MAX as u64;
 const READY_POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Lists the unsupported and ignored parts of a template file.
@@ -32,15 +31,9 @@ pub fn check_template_file(
 }
 
 fn read(path: &Path) -> Result<String, String> {
-    let failed = |cause: String| format!("cannot read the template {}: {cause}", path.display());
-    let mut bytes = Vec::new();
     File::open(path)
-        .and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
-        .map_err(|error| failed(error.to_string()))?;
-    if bytes.len() > FILE_BYTES_MAX {
-        return Err(failed(format!("it exceeds {TEMPLATE_BYTES_MAX} bytes")));
-    }
-    levada_types::text_of(bytes).map_err(|error| failed(error.to_string()))
+        .and_then(|file| levada_types::read_text_from(file, FILE_BYTES_MAX))
+        .map_err(|error| format!("cannot read the template {}: {error}", path.display()))
 }
 
 /// The file's name up to its first dot, adjusted to be a valid stack name.

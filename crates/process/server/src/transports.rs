@@ -161,8 +161,7 @@ fn roots(trust: Option<PathBuf>) -> Result<Roots, TransportsError> {
         path: path.clone(),
         error,
     };
-    let pem = std::fs::read(&path).map_err(|error| bad(error.to_string()))?;
-    let pem = levada_types::text_file::text_of(pem).map_err(|error| bad(error.to_string()))?;
+    let pem = levada_types::read_text(&path).map_err(|error| bad(error.to_string()))?;
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
     match certificates {
         Ok(certificates) if !certificates.is_empty() => Ok(Roots::PlatformAnd(certificates)),
@@ -200,5 +199,29 @@ fn sms_settings(sms: &config::Sms) -> SmsSettings {
             config::SmsBody::Json(json) => SmsBody::Json(json.clone()),
         },
         success: sms.success.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn trust_file_may_have_a_byte_order_mark_and_an_undecodable_one_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("trust.pem");
+        let load = |bytes: &[u8]| {
+            std::fs::write(&path, bytes).unwrap();
+            roots(Some(path.clone()))
+                .err()
+                .map(|error| error.to_string())
+        };
+        let pem = "\u{feff}-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+        assert_eq!(load(pem.as_bytes()), None);
+        assert!(
+            load(b"\xfc")
+                .unwrap()
+                .contains("trust.pem: line 1 is not UTF-8")
+        );
     }
 }

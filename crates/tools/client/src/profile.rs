@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, ErrorKind, Read as _};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use crate::error::Error;
@@ -93,18 +93,9 @@ fn strip_comment(value: &str) -> &str {
         .trim()
 }
 
-/// Reads a small text file in UTF-8 or UTF-16.
+/// Reads a text file of at most [`FILE_BYTES_MAX`] bytes.
 pub(crate) fn read_text(path: &Path) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    File::open(path)?
-        .take(FILE_BYTES_MAX + 1)
-        .read_to_end(&mut bytes)?;
-    if bytes.len() as u64 > FILE_BYTES_MAX {
-        return Err(io::Error::other(format!(
-            "the file exceeds {FILE_BYTES_MAX} bytes"
-        )));
-    }
-    levada_types::text_of(bytes).map_err(|error| io::Error::other(error.to_string()))
+    levada_types::read_text_from(File::open(path)?, FILE_BYTES_MAX)
 }
 
 /// A profile's name, and the files that may define it.

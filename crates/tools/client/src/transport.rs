@@ -188,3 +188,22 @@ impl Transport {
             .ok_or_else(|| failed("expected certificates in PEM format"))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ca_bundle_may_have_a_byte_order_mark_and_an_undecodable_one_is_named() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("ca.pem");
+        let endpoint = Endpoint::parse("https://localhost").unwrap();
+        let transport = Transport::new(endpoint, String::new(), Some(path.clone()));
+        let pem = "\u{feff}-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
+        std::fs::write(&path, pem).unwrap();
+        assert_eq!(transport.ca_bundle().unwrap().len(), 1);
+        std::fs::write(&path, b"\xfc").unwrap();
+        let error = transport.ca_bundle().unwrap_err().to_string();
+        assert!(error.contains("ca.pem: line 1 is not UTF-8"), "{error}");
+    }
+}

@@ -39,8 +39,9 @@ impl ProviderClient {
             ))
         };
         let read = async |name: &str| {
-            let text = tokio::fs::read_to_string(Path::new(SERVICE_ACCOUNT_DIR).join(name)).await;
-            text.map_err(|error| failed(&error))
+            let bytes = tokio::fs::read(Path::new(SERVICE_ACCOUNT_DIR).join(name)).await;
+            levada_types::text_of(bytes.map_err(|error| failed(&error))?)
+                .map_err(|error| failed(&format_args!("{name}: {error}")))
         };
         let client = client.with_authorities(read("ca.crt").await?.as_bytes());
         let token = HeaderValue::try_from(format!("Bearer {}", read("token").await?.trim()));

@@ -47,7 +47,7 @@ impl Field {
             value: &self.value,
             depth: 0,
         };
-        probe.parse(body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body))
+        probe.parse(&body[levada_types::bom_len(body)..])
     }
 
     /// The first occurrence of the path's last key, for excerpts.

@@ -1,8 +1,8 @@
-//! Reads the configuration file in common text encodings, and reports the location of errors.
+//! Reads the configuration file, and reports the location of errors.
 
 use std::path::Path;
 
-use levada_types::text_file;
+use levada_types::read_text;
 
 use super::ConfigError;
 use super::file::File;
@@ -12,12 +12,10 @@ const SECRET_TABLES: [&str; 3] = ["[delivery.mail", "[delivery.sms", "[root"];
 
 pub(super) fn read(path: &Path) -> Result<File, ConfigError> {
     let formatted = path.display().to_string();
-    let unreadable = |error: String| ConfigError::Unreadable {
+    let text = read_text(path).map_err(|error| ConfigError::Unreadable {
         path: formatted.clone(),
-        error,
-    };
-    let bytes = std::fs::read(path).map_err(|e| unreadable(e.to_string()))?;
-    let text = text_file::text_of(bytes).map_err(|e| unreadable(e.to_string()))?;
+        error: error.to_string(),
+    })?;
     toml::from_str(&text).map_err(|e| ConfigError::InvalidFile {
         path: formatted.clone(),
         error: format_error(&e, &text),

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use levada_host::remote::{CredentialSource, Credentials, Remote};
-use levada_types::text_file::text_of;
+use levada_types::read_text;
 
 use super::{ConfigError, values};
 
@@ -143,13 +143,8 @@ impl Table {
                 "the environment variable in secret_key_variable is not set".to_owned()
             }),
             (Some(key), None, None) => Ok(key.clone()),
-            (None, Some(path), None) => {
-                let failed = |error: &dyn std::fmt::Display| {
-                    format!("failed to read {}: {error}", path.display())
-                };
-                text_of(std::fs::read(path).map_err(|error| failed(&error))?)
-                    .map_err(|error| failed(&error))
-            }
+            (None, Some(path), None) => read_text(path)
+                .map_err(|error| format!("failed to read {}: {error}", path.display())),
             _ => Err("set one of secret_key, secret_key_file and secret_key_variable".to_owned()),
         }
     }

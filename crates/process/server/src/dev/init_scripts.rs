@@ -93,7 +93,7 @@ fn default_region(text: &str, config: &Config) -> Option<String> {
 
 /// The default profile's region. The script's own tools report an invalid file.
 fn configured_region(file: &Path) -> Option<String> {
-    let text = fs::read_to_string(levada_client::expand_home(file).ok()?).ok()?;
+    let text = levada_types::read_text(levada_client::expand_home(file).ok()?).ok()?;
     let mut sections = Sections::new();
     profile::parse(&text, FileKind::Config, &mut sections).ok()?;
     sections.remove("profile default")?.remove("region")

@@ -1,8 +1,7 @@
 //! Converts a script that was saved on Windows to the form that a shell can run.
 
-/// Removes a UTF-8 byte order mark and converts line endings, unless the script has a binary payload.
+/// Converts line endings, unless the script has a binary payload.
 pub(crate) fn normalize(bytes: &[u8]) -> Vec<u8> {
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
     if bytes.contains(&0) {
         return bytes.to_vec();
     }

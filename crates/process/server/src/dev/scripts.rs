@@ -7,6 +7,7 @@ use std::io::{self, Read as _};
 use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 
+use levada_types::{bom_len, text_of};
 use tracing::info;
 
 use super::line_endings::normalize;
@@ -33,20 +34,18 @@ impl Script {
         let (file, mut original) = (File::open(&path)?, Vec::new());
         (&file).take(SCRIPT_BYTES_MAX).read_to_end(&mut original)?;
         let (is_python, metadata) = (has_extension(&path, "py"), file.metadata()?);
-        let is_wide = matches!(
-            original[..],
-            [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, ..] | [_, 0, ..]
-        );
+        let has_bom = bom_len(&original) > 0;
+        // A script without a mark is not decoded, because it may have a binary payload or declare its own encoding.
         let content = if metadata.len() > SCRIPT_BYTES_MAX {
             original.clone()
-        } else if is_wide {
-            let text = levada_types::text_of(original.clone()).map_err(io::Error::other)?;
+        } else if has_bom {
+            let text = text_of(&original).map_err(io::Error::other)?;
             normalize(text.as_bytes())
         } else {
             normalize(&original)
         };
         Ok(Self {
-            is_converted: content != original && (is_wide || !is_python),
+            is_converted: content != original && (has_bom || !is_python),
             is_executable: metadata.permissions().mode() & 0o111 != 0,
             path,
             content,

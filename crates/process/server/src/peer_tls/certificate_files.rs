@@ -109,9 +109,8 @@ fn read(settings: &Settings) -> Result<Loaded, PeerTlsError> {
     let (authorities, authority_id) = read_authorities(&settings.ca)?;
     digest.extend(&authority_id);
     // During a staged change, the file also has the CA that is being retired.
-    let cas = CertificateDer::pem_file_iter(&settings.ca)
-        .into_iter()
-        .flatten();
+    let pem = levada_types::read_text(&settings.ca).unwrap_or_default();
+    let cas = CertificateDer::pem_slice_iter(pem.as_bytes());
     let cas = cas.filter_map(|ca| Lifetime::of_chain("peers.tls.ca", &[ca.ok()?]));
     let mut lifetimes = Vec::from_iter(cas.max_by_key(|lifetime| lifetime.not_after));
     lifetimes.extend(Lifetime::of_chain("peers.tls.certificate", &certified.cert));

@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use levada_rpc::PeerTls;
-use levada_types::text_of;
+use levada_types::read_text;
 use rcgen::{Issuer, KeyPair, PKCS_ED25519};
 use rustls::RootCertStore;
 use rustls::crypto::ring::sign::any_supported_type;
@@ -36,11 +36,10 @@ const ED25519_PKCS8_PREFIX: [u8; 16] = [
 pub(crate) fn identities(setting: &PeerSecret) -> Result<Vec<PeerTls>, PeerTlsError> {
     let (source, text) = match setting {
         PeerSecret::Text(secret) => ("peers.secret".to_owned(), Ok(secret.0.clone())),
-        PeerSecret::File(path) => {
-            let bytes = std::fs::read(path).map_err(|error| error.to_string());
-            let text = bytes.and_then(|bytes| text_of(bytes).map_err(|error| error.to_string()));
-            (format!("peers.secret_file ({})", path.display()), text)
-        }
+        PeerSecret::File(path) => (
+            format!("peers.secret_file ({})", path.display()),
+            read_text(path),
+        ),
     };
     let text = text.map_err(|why| PeerTlsError::Secret(format!("cannot read {source}: {why}")))?;
     let secrets = text.split(|c: char| c.is_whitespace() || c == ',');

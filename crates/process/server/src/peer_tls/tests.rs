@@ -180,6 +180,8 @@ async fn secret_file_is_read_as_editors_save_it() {
         assert!(error.contains("`levada certs secret"), "{error}");
         assert!(!error.contains(&OLD[1..]), "{error}");
     }
+    let error = load(&utf16[2..]).unwrap_err().to_string();
+    assert!(error.contains("/secret): line 1 is not UTF-8"), "{error}");
 }
 
 /// A data directory that is a member of a cluster of two.
@@ -334,4 +336,34 @@ fn certificate_is_reloaded_when_its_files_change() {
     assert!(tls.reload().unwrap());
     let again = certs::create(dir.path(), &["a".to_owned()], PEER_NAME_DEFAULT, 10);
     assert!(again.unwrap_err().to_string().contains("already exists"));
+}
+
+#[test]
+fn certificate_files_may_have_a_byte_order_mark_and_undecodable_ones_are_named() {
+    let dir = tempdir().unwrap();
+    create_certs(dir.path(), &["a"], PEER_NAME_DEFAULT);
+    let settings = settings(dir.path(), dir.path(), "a");
+    for entry in std::fs::read_dir(dir.path()).unwrap() {
+        let path = entry.unwrap().path();
+        let marked = format!("\u{feff}{}", std::fs::read_to_string(&path).unwrap());
+        std::fs::write(&path, b"\xfc").unwrap();
+        // Only `certs::create` reads the key of the CA.
+        let error = match CertificateFiles::load(&settings) {
+            Err(error) => error.to_string(),
+            Ok(_) => certs::create(dir.path(), &[], PEER_NAME_DEFAULT, 10)
+                .unwrap_err()
+                .to_string(),
+        };
+        assert!(
+            error.contains(&format!("{}: line 1 is not UTF-8", path.display())),
+            "{error}"
+        );
+        let utf16 = Vec::from_iter(marked.encode_utf16().flat_map(u16::to_le_bytes));
+        std::fs::write(&path, utf16).unwrap();
+    }
+    create_certs(dir.path(), &["b"], PEER_NAME_DEFAULT);
+    assert_eq!(
+        CertificateFiles::load(&settings).unwrap().lifetimes().len(),
+        2
+    );
 }

@@ -51,8 +51,9 @@ pub(super) async fn read(
         )
         .await
     {
-        Ok(bytes) => text_of(bytes.to_vec())
-            .map_err(|error| invalid(format!("Template format error: {error}"))),
+        Ok(bytes) => {
+            text_of(bytes).map_err(|error| invalid(format!("Template format error: {error}")))
+        }
         Err(failure) if is_ambiguous(&failure) => Err(failure),
         Err(failure) => Err(invalid(format!(
             "S3 error: failed to read the template s3://{bucket}/{key}: {}",

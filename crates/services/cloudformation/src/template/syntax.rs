@@ -23,7 +23,7 @@ pub(crate) fn parse_as(text: &str, dialect: Dialect) -> Result<Value, String> {
             "Template may not exceed {TEMPLATE_BYTES_MAX} bytes in size."
         ));
     }
-    let text = text.trim_start_matches('\u{feff}');
+    let text = &text[levada_types::bom_len(text)..];
     let root = if text.trim_start().starts_with('{') {
         levada_wire::protocol::tree::from_slice(text.as_bytes()).map_err(|error| {
             if error.line() == 0 || error.is_data() {

@@ -236,7 +236,7 @@ impl<'a> Payload<'a> {
             if chunk.len() < BLOB_CHUNK_BYTES_MAX {
                 self.finish()?;
                 let text = str::from_utf8(&body).map_err(xml::malformed)?;
-                return Ok(text.trim_start_matches('\u{feff}').to_owned());
+                return Ok(text[levada_types::bom_len(text)..].to_owned());
             }
         }
     }

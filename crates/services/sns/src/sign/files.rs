@@ -1,7 +1,7 @@
 //! Reads the signing key's files, and writes them atomically.
 
-use std::fs::OpenOptions;
-use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::fs::{File, OpenOptions};
+use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
@@ -22,20 +22,14 @@ pub struct FileError {
 
 /// Reads a file, or returns `None` if it does not exist.
 pub(super) fn read(path: &Path) -> Result<Option<String>, FileError> {
-    let read = || {
-        let file = match std::fs::File::open(path) {
-            Ok(file) => file,
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            Err(error) => return Err(error),
-        };
-        let mut text = String::new();
-        file.take(FILE_BYTES_MAX).read_to_string(&mut text)?;
-        Ok(Some(text))
-    };
-    read().map_err(|error| FileError {
-        path: path.to_owned(),
-        error,
-    })
+    match File::open(path).and_then(|file| levada_types::read_text_from(file, FILE_BYTES_MAX)) {
+        Ok(text) => Ok(Some(text)),
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(FileError {
+            path: path.to_owned(),
+            error,
+        }),
+    }
 }
 
 /// Atomically creates a file unless it exists, and returns its content, which a concurrent process may have written
@@ -63,7 +57,7 @@ pub(super) fn create_if_missing(path: &Path, text: &str, mode: u32) -> Result<St
             Err(error) if error.kind() != ErrorKind::AlreadyExists => return Err(error),
             _ => {}
         }
-        std::fs::File::open(directory)?.sync_all()
+        File::open(directory)?.sync_all()
     })();
     let removed = std::fs::remove_file(&temporary);
     written.map_err(failed)?;

@@ -56,6 +56,14 @@ fn reopened_signer_reuses_its_key_and_certificate_files() {
         public_key(first.certificate_pem())
     );
 
+    for name in [KEY_FILE, CERTIFICATE_FILE] {
+        let path = key_directory.join(name);
+        let marked = format!("\u{feff}{}", std::fs::read_to_string(&path).unwrap());
+        std::fs::write(&path, marked).unwrap();
+    }
+    let marked = Signer::open(&key_directory, SystemTime::now()).unwrap();
+    assert_eq!(marked.certificate_pem(), renewed.certificate_pem());
+
     // A file that is not a key is not replaced.
     std::fs::write(key_directory.join(KEY_FILE), "no key").unwrap();
     assert!(matches!(
@@ -65,7 +73,7 @@ fn reopened_signer_reuses_its_key_and_certificate_files() {
     std::fs::write(key_directory.join(KEY_FILE), [0xff]).unwrap();
     assert!(matches!(
         Signer::open(&key_directory, SystemTime::now()),
-        Err(SigningError::File(_))
+        Err(SigningError::File(error)) if error.to_string().contains(KEY_FILE)
     ));
 
     assert_signatures_match_certificate(&first);

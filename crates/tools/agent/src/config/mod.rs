@@ -15,7 +15,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use levada_client::{Client, Options, Settings};
-use levada_types::text_of;
+use levada_types::read_text_from;
 use regex::bytes::Regex;
 use thiserror::Error;
 
@@ -172,14 +172,9 @@ impl Config {
 }
 
 fn read(path: &Path) -> Result<String, String> {
-    let metadata = std::fs::metadata(path).map_err(|e| e.to_string())?;
-    if metadata.len() > FILE_BYTES_MAX {
-        return Err(format!(
-            "the configuration file exceeds {FILE_BYTES_MAX} bytes"
-        ));
-    }
-    let bytes = std::fs::read(path).map_err(|e| e.to_string())?;
-    text_of(bytes).map_err(|e| e.to_string())
+    std::fs::File::open(path)
+        .and_then(|file| read_text_from(file, FILE_BYTES_MAX))
+        .map_err(|e| e.to_string())
 }
 
 fn parse(text: &str) -> Result<RawConfig, String> {

@@ -267,17 +267,16 @@ fn common_encodings_and_comments_are_accepted() {
 "#;
     let toml = "# Ours: {\nendpoint = 'http://here:4566' # //\n[[flows]]\nfiles = '/var//log/*.log'\nstream = 'logs'\n";
     for text in [json, toml] {
-        for marked in [text.to_owned(), format!("\u{feff}{text}")] {
-            let windows: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
-            for bytes in [marked.into_bytes(), windows] {
-                let file = tempfile::NamedTempFile::new().unwrap();
-                std::fs::write(file.path(), bytes).unwrap();
-                let config = Config::load(file.path(), None, Options::default(), variable).unwrap();
-                assert_eq!(config.client.endpoint().to_string(), "http://here:4566");
-                assert_eq!(config.flows[0].target, Target::Stream("logs".to_owned()));
-                let key = if text == json { "A\"//*" } else { "key" };
-                assert_eq!(config.identity, format!("key {key}"));
-            }
+        let marked = format!("\u{feff}{text}");
+        let windows: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for bytes in [text.as_bytes(), marked.as_bytes(), &windows] {
+            let file = tempfile::NamedTempFile::new().unwrap();
+            std::fs::write(file.path(), bytes).unwrap();
+            let config = Config::load(file.path(), None, Options::default(), variable).unwrap();
+            assert_eq!(config.client.endpoint().to_string(), "http://here:4566");
+            assert_eq!(config.flows[0].target, Target::Stream("logs".to_owned()));
+            let key = if text == json { "A\"//*" } else { "key" };
+            assert_eq!(config.identity, format!("key {key}"));
         }
     }
     // The error has the line number in the original file.

@@ -339,7 +339,7 @@ fn warn(message: &str) {
 
 /// A time in RFC 3339, to the second.
 fn format_time(ms: u64) -> String {
-    format!("{:?}", utc((ms - ms % 1_000) as i64))
+    format!("{:.0}Z", utc(ms.cast_signed()))
 }
 
 fn now_ms() -> u64 {

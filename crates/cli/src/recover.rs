@@ -118,7 +118,7 @@ fn row(partition: &RecoveredPartition) -> [String; 6] {
         ReplicaRole::Follower => ("follower", "later writes"),
         ReplicaRole::Missing => ("missing", "everything"),
     };
-    let time = |ms: u64| utc(ms.cast_signed()).to_string();
+    let time = |ms: u64| utc(ms.cast_signed()).strftime("%F %T%.3f UTC").to_string();
     [
         partition.partition.to_string(),
         replica.into(),

@@ -206,7 +206,7 @@ fn timeline(trace: &Trace) -> String {
     let start_ms = trace.start_ms().unwrap_or(0);
     let mut out = match trace.steps.first() {
         Some(first) => format!(
-            "trace {}, started {:?}\n\n",
+            "trace {}, started {:.3}Z\n\n",
             first.trace_id,
             utc(start_ms as i64)
         ),

@@ -281,9 +281,7 @@ async fn assume_role(
         access_key_id: credentials.access_key,
         secret_access_key: credentials.secret_key,
         session_token: credentials.session_token,
-        expiration: utc(expires_at.map_or(0, epoch_ms))
-            .format("%FT%TZ")
-            .to_string(),
+        expiration: format!("{:.0}Z", utc(expires_at.map_or(0, epoch_ms))),
     };
     let is_unique = offered.select(Some(role.name())).is_some();
     let name = is_unique.then(|| role.name());

@@ -73,8 +73,7 @@ pub(super) async fn check_arn(
 
 /// A time in UTC, to the second.
 pub(super) fn time(at_ms: u64) -> String {
-    let time = utc(i64::try_from(at_ms).unwrap_or(i64::MAX));
-    time.format("%FT%TZ").to_string()
+    format!("{:.0}Z", utc(i64::try_from(at_ms).unwrap_or(i64::MAX)))
 }
 
 /// Aligned lines of labels and values, without those that have no value.

@@ -4,8 +4,8 @@ use std::borrow::Cow;
 use std::fmt;
 
 use bytes::Bytes;
-use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime};
 use levada_types::Timestamp;
+use levada_types::calendar::iso8601_ms;
 
 /// 9999-12-31T00:00:00Z. SDKs fail to parse later years.
 const TIMESTAMP_MILLIS_MAX: u64 = 253_402_214_400_000;
@@ -104,16 +104,7 @@ pub fn parse_timestamp(text: &str) -> Option<Timestamp> {
     if let Ok(seconds) = text.parse() {
         return from_seconds(seconds);
     }
-    let text = text.replacen(' ', "T", 1);
-    let zoned = |format| DateTime::parse_from_str(&text, format).map(|time| time.naive_utc());
-    let time = zoned("%FT%T%.f%#z")
-        .or_else(|_| zoned("%FT%R%#z"))
-        .or_else(|_| NaiveDateTime::parse_from_str(&text, "%FT%T%.f"))
-        .or_else(|_| NaiveDateTime::parse_from_str(&text, "%FT%R"))
-        .or_else(|_| {
-            NaiveDate::parse_from_str(&text, "%F").map(|day| day.and_time(NaiveTime::MIN))
-        });
-    from_seconds(time.ok()?.and_utc().timestamp_millis() as f64 / 1_000.0)
+    from_seconds(iso8601_ms(text)? as f64 / 1_000.0)
 }
 
 fn from_seconds(seconds: f64) -> Option<Timestamp> {

@@ -1,38 +1,60 @@
-//! Gregorian calendar dates for the timestamps in protocols. All times are in UTC.
+//! Converts between times since 1970 and the dates in protocols.
+//!
+//! Dates are jiff's civil times, because its `Timestamp` ends on 9999-12-30 and clients send 9999-12-31 for "never".
 
 use std::fmt;
 
-use chrono::{DateTime, Datelike as _, NaiveDate, Utc};
+use jiff::SignedDuration;
+use jiff::civil::{DateTime, datetime};
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
 
 use crate::Timestamp;
 
-const DAY_SECS: i64 = 86_400;
+/// 1970-01-01T00:00:00.
+pub const EPOCH: DateTime = datetime(1970, 1, 1, 0, 0, 0, 0);
 
-/// Converts milliseconds since 1970, clamping them to the years that chrono supports.
-pub fn utc(ms: i64) -> DateTime<Utc> {
-    DateTime::from_timestamp_millis(ms).unwrap_or(if ms < 0 {
-        DateTime::<Utc>::MIN_UTC
-    } else {
-        DateTime::<Utc>::MAX_UTC
-    })
+/// Converts milliseconds since 1970 to a time in UTC, clamping it to the years -9999 to 9999.
+pub fn utc(ms: i64) -> DateTime {
+    EPOCH.saturating_add(SignedDuration::from_millis(ms))
 }
 
-/// Parses an RFC 3339 time, such as `2026-12-24T18:00:00.5Z`, into milliseconds since 1970.
+/// Converts a local time to microseconds since 1970, rounding down.
+pub fn epoch_micros(local: DateTime, offset: Offset) -> i64 {
+    let elapsed = local.duration_since(EPOCH);
+    (elapsed.as_secs() - i64::from(offset.seconds())) * 1_000_000
+        + i64::from(elapsed.subsec_nanos().div_euclid(1_000))
+}
+
+fn iso8601_micros(text: &str) -> Option<i64> {
+    // An annotation such as `[Europe/Berlin]` would need a time zone database.
+    let pieces = Pieces::parse(text).ok().filter(|_| !text.ends_with(']'))?;
+    let local = pieces.date().to_datetime(pieces.time().unwrap_or_default());
+    Some(epoch_micros(
+        local,
+        pieces.to_numeric_offset().unwrap_or(Offset::UTC),
+    ))
+}
+
+/// Parses an ISO 8601 date with an optional time and offset into milliseconds since 1970. The default offset is UTC.
+pub fn iso8601_ms(text: &str) -> Option<i64> {
+    Some(iso8601_micros(text)?.div_euclid(1_000))
+}
+
+/// Parses an RFC 3339 time, such as `2026-12-24T18:00:00.5Z`, into microseconds since 1970.
+pub fn rfc3339_micros(text: &str) -> Option<i64> {
+    // jiff also reads other forms of ISO 8601, for which the APIs return an error.
+    let has_seconds = text.get(13..14) == Some(":") && text.get(16..17) == Some(":");
+    let has_offset = matches!(
+        text.as_bytes(),
+        [.., b'Z' | b'z'] | [.., b'+' | b'-', _, _, b':', _, _]
+    );
+    iso8601_micros(text).filter(|_| has_seconds && has_offset && !text.contains(','))
+}
+
+/// Like [`rfc3339_micros`], in milliseconds.
 pub fn rfc3339_ms(text: &str) -> Option<i64> {
-    Some(DateTime::parse_from_rfc3339(text).ok()?.timestamp_millis())
-}
-
-/// Returns the days from 1970-01-01 to a date, or `None` if the date is invalid.
-pub fn days_since_epoch(year: i64, month: i64, day: i64) -> Option<i64> {
-    let (month, day) = (month.try_into().ok()?, day.try_into().ok()?);
-    let date = NaiveDate::from_ymd_opt(year.try_into().ok()?, month, day)?;
-    Some(date.to_epoch_days().into())
-}
-
-/// Converts days since 1970-01-01 to a year, month and day.
-pub fn date_of(days: i64) -> (i64, i64, i64) {
-    let date = utc(days.saturating_mul(DAY_SECS * 1_000)).date_naive();
-    (date.year().into(), date.month().into(), date.day().into())
+    Some(rfc3339_micros(text)?.div_euclid(1_000))
 }
 
 /// A time in the ISO 8601 basic format that SigV4 uses, with a precision of one second: `20150830T123600Z`.
@@ -45,39 +67,41 @@ pub struct BasicTime(
 impl BasicTime {
     /// Truncates a timestamp to whole seconds.
     pub fn from_timestamp(time: Timestamp) -> Self {
-        Self(i64::try_from(time.as_secs()).unwrap_or(i64::MAX / DAY_SECS))
+        Self(time.as_secs().cast_signed())
     }
 
     /// Parses the basic format.
     pub fn parse(text: &str) -> Option<Self> {
-        let bytes = text.as_bytes();
-        let is_in_form = bytes.len() == 16 && bytes[8] == b'T' && bytes[15] == b'Z';
-        if !is_in_form {
-            return None;
-        }
-        let number = |from: usize, to: usize| {
-            let digits = &bytes[from..to];
-            let add = |sum: i64, digit: &u8| sum * 10 + i64::from(digit - b'0');
-            let all = digits.iter().all(u8::is_ascii_digit);
-            all.then(|| digits.iter().fold(0, add))
-        };
-        let days = days_since_epoch(number(0, 4)?, number(4, 6)?, number(6, 8)?)?;
-        let (hour, minute, second) = (number(9, 11)?, number(11, 13)?, number(13, 15)?);
-        let is_time = hour < 24 && minute < 60 && second < 61;
-        is_time.then(|| Self(days * DAY_SECS + (hour * 60 + minute) * 60 + second))
-    }
-
-    /// Formats the date only: `20150830`.
-    pub fn day(self) -> String {
-        let (year, month, day) = date_of(self.0.div_euclid(DAY_SECS));
-        format!("{year:04}{month:02}{day:02}")
+        let is_basic = matches!(
+            text.as_bytes(),
+            [
+                _,
+                _,
+                _,
+                _,
+                b'0' | b'1',
+                _,
+                _,
+                _,
+                b'T',
+                _,
+                _,
+                _,
+                _,
+                _,
+                b'0'..=b'9',
+                b'Z'
+            ]
+        );
+        let micros = iso8601_micros(text).filter(|_| is_basic)?;
+        Some(Self(micros / 1_000_000))
     }
 }
 
 impl fmt::Display for BasicTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         utc(self.0.saturating_mul(1_000))
-            .format("%Y%m%dT%H%M%SZ")
+            .strftime("%Y%m%dT%H%M%SZ")
             .fmt(f)
     }
 }
@@ -87,13 +111,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn out_of_range_dates_are_rejected_or_clamped() {
+    fn times_are_converted_until_the_end_of_9999_and_clamped_after_it() {
+        for (text, ms) in [
+            ("1969-12-31T23:59:59.999Z", -1),
+            ("9999-12-31T23:59:59.999Z", 253_402_300_799_999),
+        ] {
+            assert_eq!(rfc3339_ms(text), Some(ms));
+            assert_eq!(format!("{:.3}Z", utc(ms)), text);
+        }
         assert_eq!(
-            days_since_epoch(2_000, 2, 29).map(date_of),
-            Some((2_000, 2, 29))
+            (utc(i64::MIN).year(), utc(i64::MAX).year()),
+            (-9_999, 9_999)
         );
-        assert_eq!(days_since_epoch(i64::MAX, 1, 1), None);
-        assert!(date_of(i64::MIN).0 < 0 && date_of(i64::MAX).0 > 9_999);
+    }
+
+    #[test]
+    fn rfc3339_excludes_the_other_forms_of_iso8601() {
+        assert_eq!(rfc3339_ms("1970-01-01 01:00:01.5+01:00"), Some(1_500));
+        for text in [
+            "1970-01-02",
+            "1970-01-02T00:00Z",
+            "1970-01-02T00:00+00:00",
+            "1970-01-02T00:00:00",
+            "1970-01-02T00:00:00,0Z",
+            "1970-01-02T01:00:00+0100",
+            "19700102T000000Z",
+        ] {
+            assert_eq!(
+                (iso8601_ms(text), rfc3339_ms(text)),
+                (Some(86_400_000), None),
+                "{text}"
+            );
+        }
+        assert_eq!(iso8601_ms("1970-01-02T00:00[Europe/Berlin]"), None);
     }
 
     #[test]
@@ -108,6 +158,7 @@ mod tests {
             ("20150830T12360Z", None),
             ("20150830 123600Z", None),
             ("2015-08-30T12:36Z", None),
+            ("2015-08-30T12:3Z", None),
             ("", None),
         ] {
             let read = BasicTime::parse(text);

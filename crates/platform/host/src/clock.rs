@@ -19,7 +19,7 @@ pub fn iso_ms(at_ms: u64) -> String {
 
 fn format(at_ms: u64, pattern: &str) -> String {
     let time = utc(i64::try_from(at_ms).unwrap_or(i64::MAX));
-    time.format(pattern).to_string()
+    time.strftime(pattern).to_string()
 }
 
 /// A time in fractional seconds, as services with a JSON protocol encode it.

@@ -270,11 +270,11 @@ fn group_id(key: &str) -> String {
 fn parse_time(text: String) -> Result<u64, DeliveryError> {
     match (
         text.parse::<f64>(),
-        chrono::DateTime::parse_from_rfc3339(&text),
+        levada_types::calendar::rfc3339_ms(&text),
     ) {
         (Ok(secs @ 0.0..1e11), _) => Ok((secs * 1_000.0) as u64),
         (Ok(ms @ 1e11..1e14), _) => Ok(ms as u64),
-        (_, Ok(time)) => Ok(time.timestamp_millis().max(0) as u64),
+        (_, Some(ms)) => Ok(ms.max(0) as u64),
         _ => Err(ErrorKind::Invalid
             .error("The event's time is neither in RFC 3339 format nor a Unix time.")),
     }

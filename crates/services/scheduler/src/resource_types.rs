@@ -36,9 +36,9 @@ struct Schedule {
 impl Schedule {
     fn input(&self) -> Result<Value, Failure> {
         let seconds = |text: &String| {
-            chrono::DateTime::parse_from_rfc3339(text)
-                .map(|time| time.timestamp())
-                .map_err(|_| {
+            levada_types::calendar::rfc3339_ms(text)
+                .map(|ms| ms.div_euclid(1_000))
+                .ok_or_else(|| {
                     invalid(format!(
                         "{text} is not a time such as 2027-01-31T09:00:00Z."
                     ))

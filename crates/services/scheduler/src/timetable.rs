@@ -3,10 +3,10 @@
 //! As on AWS, a cron expression skips a local time that does not exist, and fires once for one that occurs twice. A rate ignores
 //! the time zone. When the rules of a zone change, an occurrence keeps its local time (ADR 88).
 
-use chrono::NaiveDateTime;
 use levada_host::expressions::Schedule as Cron;
 use levada_host::time_zones::{Database, LocalTime, Zone};
 use levada_types::Timestamp;
+use levada_types::calendar::rfc3339_ms;
 use levada_wire::message::deduplication::hash;
 
 use crate::model::{Cursor, Schedule};
@@ -288,15 +288,15 @@ fn parse(text: &str, start_ms: u64) -> Option<Expression> {
     let fields: Vec<_> = arguments.split_whitespace().collect();
     Some(match (function, fields.as_slice()) {
         ("at", [time]) => {
-            // chrono also accepts numbers without their leading zeros.
-            let format = match time.len() {
-                16 => "%Y-%m-%dT%H:%M",
-                19 => "%Y-%m-%dT%H:%M:%S",
+            let seconds = match time.len() {
+                16 => ":00",
+                19 => "",
                 _ => return None,
             };
-            let local = NaiveDateTime::parse_from_str(time, format).ok()?;
+            let local_ms =
+                rfc3339_ms(&format!("{time}{seconds}Z")).filter(|_| time.contains('T'))?;
             Expression::At {
-                local_ms: local.and_utc().timestamp_millis().try_into().ok()?,
+                local_ms: local_ms.try_into().ok()?,
             }
         }
         ("rate", [count, unit]) => {
@@ -328,9 +328,7 @@ mod tests {
 
     /// The first three times after a time in 2027, as `MM-DDTHH:MM` in UTC.
     fn times(expression: &str, after: &str) -> String {
-        let after_ms = chrono::DateTime::parse_from_rfc3339(&format!("2027-{after}:00Z"))
-            .unwrap()
-            .timestamp_millis() as u64;
+        let after_ms = rfc3339_ms(&format!("2027-{after}:00Z")).unwrap() as u64;
         let mut schedule = Schedule {
             start_ms: after_ms,
             ..Schedule::default()

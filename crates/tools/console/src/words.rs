@@ -1,6 +1,6 @@
 //! Formats numbers, times and commands for display.
 
-use levada_types::calendar::date_of;
+use levada_types::calendar::utc;
 use serde_json::Value;
 
 const SECOND: u64 = 1_000;
@@ -70,25 +70,12 @@ pub(crate) fn bytes(bytes: u64) -> String {
 
 /// A time of day with its date and zone.
 pub(crate) fn time(at_ms: u64) -> String {
-    let (date, clock) = date_and_time(at_ms);
-    format!("{date} {clock} UTC")
+    utc(at_ms.cast_signed()).strftime("%F %T UTC").to_string()
 }
 
 /// Formats a time as ISO 8601.
 pub(crate) fn iso(at_ms: u64) -> String {
-    let (date, clock) = date_and_time(at_ms);
-    format!("{date}T{clock}Z")
-}
-
-fn date_and_time(at_ms: u64) -> (String, String) {
-    let days = i64::try_from(at_ms / DAY).unwrap_or(0);
-    let (year, month, day) = date_of(days);
-    let s = at_ms % DAY / SECOND;
-    let date = format!("{year:04}-{month:02}-{day:02}");
-    (
-        date,
-        format!("{:02}:{:02}:{:02}", s / 3_600, s / 60 % 60, s % 60),
-    )
+    format!("{:.0}Z", utc(at_ms.cast_signed()))
 }
 
 /// Quotes a shell argument if necessary.

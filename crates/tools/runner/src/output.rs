@@ -157,7 +157,7 @@ impl Shared {
 pub(crate) fn format_timestamp(at: SystemTime) -> String {
     let since = at.duration_since(UNIX_EPOCH).unwrap_or_default();
     let ms = i64::try_from(since.as_millis()).unwrap_or_default();
-    utc(ms).format("%FT%T%.3fZ").to_string()
+    format!("{:.3}Z", utc(ms))
 }
 
 #[cfg(test)]

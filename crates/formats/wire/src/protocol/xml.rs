@@ -8,7 +8,7 @@ use std::io::Write as _;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use levada_types::calendar::date_of;
+use levada_types::calendar::utc;
 
 /// Writes elements into a buffer. Text is escaped; element names are trusted.
 #[derive(Debug)]
@@ -37,17 +37,12 @@ pub struct XmlTimestamp(pub u64);
 
 impl Display for XmlTimestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (secs, millis) = (self.0 / 1_000, self.0 % 1_000);
-        let (year, month, day) = date_of(i64::try_from(secs / 86_400).unwrap_or(0));
-        let (hour, minute, second) = (secs / 3_600 % 24, secs / 60 % 60, secs % 60);
+        let digits = if self.0.is_multiple_of(1_000) { 0 } else { 3 };
         write!(
             f,
-            "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}"
-        )?;
-        if millis > 0 {
-            write!(f, ".{millis:03}")?;
-        }
-        f.write_char('Z')
+            "{:.digits$}Z",
+            utc(self.0.try_into().unwrap_or(i64::MAX))
+        )
     }
 }
 

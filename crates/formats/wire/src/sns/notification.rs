@@ -12,7 +12,7 @@ use std::fmt::{self, Write as _};
 use base64::display::Base64Display;
 use base64::prelude::BASE64_STANDARD;
 use levada_types::Timestamp;
-use levada_types::calendar::date_of;
+use levada_types::calendar::utc;
 
 use super::MessageAttributeMap;
 
@@ -306,28 +306,8 @@ impl Document {
 
 /// A time as SNS writes it: `2012-05-02T00:54:06.655Z`.
 pub fn timestamp(time: Timestamp) -> impl fmt::Display {
-    Iso8601(time)
-}
-
-struct Iso8601(Timestamp);
-
-impl fmt::Display for Iso8601 {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        const DAY_MS: u64 = 86_400_000;
-        let (days, of_day_ms) = (self.0.as_millis() / DAY_MS, self.0.as_millis() % DAY_MS);
-        let (year, month, day) = date_of(i64::try_from(days).unwrap_or(0));
-        write!(f, "{year:04}-{month:02}-{day:02}T")?;
-        let secs = of_day_ms / 1000;
-        write!(
-            f,
-            "{:02}:{:02}:{:02}.{:03}",
-            secs / 3600,
-            secs / 60 % 60,
-            secs % 60,
-            of_day_ms % 1000
-        )?;
-        f.write_char('Z')
-    }
+    let time = utc(time.as_millis().try_into().unwrap_or(i64::MAX));
+    fmt::from_fn(move |f| write!(f, "{time:.3}Z"))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use croner::Cron;
 use croner::parser::CronParser;
-use levada_types::calendar::utc;
+use levada_types::calendar::{EPOCH, utc};
 
 const MINUTE_MS: u64 = 60_000;
 /// The largest offset from the last day that falls within every month.
@@ -107,7 +107,7 @@ impl Schedule {
                     .try_into()
                     .ok()?);
                 let next = cron.find_next_occurrence(&minute, false).ok()?;
-                u64::try_from(next.timestamp_millis())
+                u64::try_from(next.duration_since(EPOCH).as_millis())
                     .ok()?
                     .checked_sub(*early_ms)
                     .filter(|next_ms| *next_ms < END_MS)

@@ -5,7 +5,7 @@ use std::time::SystemTime;
 
 use levada_admin_model::report::{Report, TimeZoneDatabase};
 use levada_host::time_zones::Database;
-use levada_types::calendar::date_of;
+use levada_types::calendar::EPOCH;
 
 use super::Finding;
 use crate::time_zones::Release;
@@ -15,11 +15,8 @@ const OLD_AFTER_YEARS: i64 = 2;
 const REMEDY: &str = "update the tzdata package or time_zone_dir, or upgrade Levada";
 
 pub(super) fn findings(report: &Report) -> Vec<Finding> {
-    let secs = SystemTime::UNIX_EPOCH
-        .elapsed()
-        .unwrap_or_default()
-        .as_secs();
-    let (year, ..) = date_of((secs / 86_400).cast_signed());
+    let elapsed = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+    let year = EPOCH.saturating_add(elapsed).year().into();
     check(report, Database::embedded().version(), year)
 }
 

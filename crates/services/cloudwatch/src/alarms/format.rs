@@ -5,7 +5,7 @@ use levada_types::calendar::utc;
 use serde::Serialize;
 
 pub(super) fn strftime(ms: u64, format: &str) -> String {
-    utc(ms.cast_signed()).format(format).to_string()
+    utc(ms.cast_signed()).strftime(format).to_string()
 }
 
 /// For example `2026-12-24T10:00:00.000+0000`.

@@ -102,11 +102,7 @@ fn transformed_log_event(payload: &[u8]) -> Option<LogEvent> {
     let TransformedLogEvent { timestamp, message } =
         levada_wire::protocol::tree::from_slice(payload).ok()?;
     let timestamp_ms = match timestamp.as_str() {
-        Some(text) => chrono::DateTime::parse_from_rfc3339(text)
-            .ok()?
-            .timestamp_millis()
-            .try_into()
-            .ok()?,
+        Some(text) => levada_types::calendar::rfc3339_ms(text)?.try_into().ok()?,
         None => timestamp.as_u64()?,
     };
     Some(LogEvent {

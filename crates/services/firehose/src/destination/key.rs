@@ -104,11 +104,11 @@ fn truncate_prefix(mut prefix: String) -> String {
 }
 
 fn hour_folder(time: &Time) -> String {
-    time.local.format("%Y/%m/%d/%H/").to_string()
+    time.local.strftime("%Y/%m/%d/%H/").to_string()
 }
 
 fn object_name(stream: &str, version: u64, time: &Time) -> String {
-    let time = time.local.format("%Y-%m-%d-%H-%M-%S");
+    let time = time.local.strftime("%Y-%m-%d-%H-%M-%S");
     format!("{stream}-{version}-{time}-{}", random::uuid().text())
 }
 

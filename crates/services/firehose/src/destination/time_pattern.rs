@@ -2,8 +2,10 @@
 //!
 //! It also accepts repeat counts and reserved characters that Java rejects, because stored prefixes may contain them.
 
-use chrono::{DateTime, Datelike as _, Days, FixedOffset, Timelike as _};
+use jiff::ToSpan as _;
+use jiff::civil::{self, DateTime};
 use levada_host::time_zones::Zone;
+use levada_types::calendar::utc;
 
 const PATTERN_SYMBOLS: &str = "GuyDMLdQqYwWEecFahKkHmsSAnNVzOXxZ";
 /// Maximum repeat count of a pattern letter. A limit is needed because `format!` panics on a width above 65,535.
@@ -11,19 +13,16 @@ const WIDTH_MAX: usize = 512;
 
 /// An instant in a time zone.
 pub(crate) struct Time {
-    pub(super) local: DateTime<FixedOffset>,
+    pub(super) local: DateTime,
+    at_ms: i64,
     zone: Zone,
 }
 
 pub(crate) fn time_in(zone: &Zone, at_ms: u64) -> Time {
-    let time = at_ms
-        .try_into()
-        .ok()
-        .and_then(DateTime::from_timestamp_millis)
-        .unwrap_or_default();
-    let offset = FixedOffset::east_opt((zone.offset_ms(time.timestamp_millis()) / 1_000) as i32);
+    let at_ms = i64::try_from(at_ms).unwrap_or_default();
     Time {
-        local: offset.map_or_else(|| time.fixed_offset(), |offset| time.with_timezone(&offset)),
+        local: utc(at_ms.saturating_add(zone.offset_ms(at_ms))),
+        at_ms,
         zone: zone.clone(),
     }
 }
@@ -85,23 +84,30 @@ impl TimePattern {
     }
 }
 
-fn field(letter: char, count: usize, Time { local: time, zone }: &Time) -> String {
-    let number = |value: u32| format!("{value:0count$}");
-    let year = |year: i32| number(if count == 2 { year % 100 } else { year }.unsigned_abs());
-    let strftime = |format| time.format(format).to_string();
+fn field(
+    letter: char,
+    count: usize,
+    Time {
+        local: time,
+        at_ms,
+        zone,
+    }: &Time,
+) -> String {
+    let number = |value: i32| format!("{value:0count$}");
+    let year = |year: i16| number(if count == 2 { year % 100 } else { year }.into());
+    let strftime = |format: &str| time.strftime(format).to_string();
     let name = |short, full| match count {
         4 => strftime(full),
         5 => strftime(full)[..1].to_owned(),
         _ => strftime(short),
     };
-    let weekday = time.weekday().num_days_from_sunday();
+    let weekday = time.weekday().to_sunday_zero_offset();
+    let [month, day, weekday, hour] =
+        [time.month(), time.day(), weekday, time.hour()].map(i32::from);
     // Weeks start on Sunday, and belong to the year of their Saturday.
-    let date = time.date_naive();
-    let saturday = date
-        .checked_add_days(Days::new((6 - weekday).into()))
-        .unwrap_or(date);
-    let quarter = time.month0() / 3 + 1;
-    let millis_of_day = time.num_seconds_from_midnight() * 1_000 + time.timestamp_subsec_millis();
+    let saturday = time.date().saturating_add((6 - weekday).days());
+    let quarter = (month + 2) / 3;
+    let of_day = time.time().duration_since(civil::Time::midnight());
     match (letter, count) {
         ('G', _) => name("AD", "Anno Domini"),
         ('u' | 'y', _) => year(time.year()),
@@ -114,34 +120,34 @@ fn field(letter: char, count: usize, Time { local: time, zone }: &Time) -> Strin
         ('Q' | 'q', 5) => quarter.to_string(),
         ('Q' | 'q', _) => number(quarter),
         ('M' | 'L', 3..=5) => name("%b", "%B"),
-        ('M' | 'L', _) => number(time.month()),
-        ('w', _) => number(saturday.ordinal0() / 7 + 1),
-        ('W', _) => number((time.day0() + 6 - weekday) / 7 + 1),
-        ('D', _) => number(time.ordinal()),
-        ('d', _) => number(time.day()),
-        ('F', _) => number(time.day0() % 7 + 1),
+        ('M' | 'L', _) => number(month),
+        ('w', _) => number((i32::from(saturday.day_of_year()) + 6) / 7),
+        ('W', _) => number((day + 5 - weekday) / 7 + 1),
+        ('D', _) => number(time.day_of_year().into()),
+        ('d', _) => number(day),
+        ('F', _) => number((day - 1) % 7 + 1),
         ('e' | 'c', ..=2) => number(weekday + 1),
         ('E' | 'e' | 'c', _) => name("%a", "%A"),
         ('a', _) => strftime("%p"),
-        ('H', _) => number(time.hour()),
-        ('h', _) => number(time.hour12().1),
-        ('K', _) => number(time.hour() % 12),
-        ('k', _) => number((time.hour() + 23) % 24 + 1),
-        ('m', _) => number(time.minute()),
-        ('s', _) => number(time.second()),
+        ('H', _) => number(hour),
+        ('h', _) => number((hour + 11) % 12 + 1),
+        ('K', _) => number(hour % 12),
+        ('k', _) => number((hour + 23) % 24 + 1),
+        ('m', _) => number(time.minute().into()),
+        ('s', _) => number(time.second().into()),
         ('S', _) => format!("{:.count$}", strftime("%9f")),
-        ('n', _) => number(time.nanosecond()),
-        ('A', _) => number(millis_of_day),
-        ('N', _) => format!("{:0count$}", u64::from(millis_of_day) * 1_000_000),
-        ('z', ..=3) => zone.abbreviation(time.timestamp_millis()),
+        ('n', _) => number(time.subsec_nanosecond()),
+        ('A', _) => format!("{:0count$}", of_day.as_millis()),
+        ('N', _) => format!("{:0count$}", of_day.as_nanos()),
+        ('z', ..=3) => zone.abbreviation(*at_ms),
         ('z', _) if zone.name() == "UTC" => "Coordinated Universal Time".to_owned(),
         ('V' | 'z', _) => zone.name().to_owned(),
-        _ => offset(letter, count, time.offset().local_minus_utc()),
+        _ => offset(letter, count, zone.offset_ms(*at_ms) / 1_000),
     }
 }
 
 /// Formats a zone offset for the letters `O`, `X`, `x` and `Z`.
-fn offset(letter: char, count: usize, secs: i32) -> String {
+fn offset(letter: char, count: usize, secs: i64) -> String {
     let sign = if secs < 0 { '-' } else { '+' };
     let (hours, minutes) = (secs.abs() / 3_600, secs.abs() / 60 % 60);
     match (letter, count) {

@@ -6,8 +6,8 @@ use std::collections::HashSet;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use chrono::NaiveDate;
 use levada_host::time_zones::Database;
+use levada_types::calendar::EPOCH;
 use parquet::column::writer::ColumnWriter;
 use parquet::data_type::{AsBytes as _, ByteArray};
 use parquet::errors::ParquetError;
@@ -458,15 +458,12 @@ fn cell(kind: &Type, value: &Json<'_>, formats: &[Format], zones: &Database) -> 
                 .unwrap_or_else(|_| text.as_bytes().to_vec()),
         ),
         Type::Date => {
-            let days = timestamps::parse_date(trimmed, formats, zones)?
-                .signed_duration_since(NaiveDate::default())
-                .num_days();
-            Cell::Int(i32::try_from(days).ok()?)
+            let date = timestamps::parse_date(trimmed, formats, zones)?;
+            Cell::Int(i32::try_from(date.duration_since(EPOCH.date()).as_hours() / 24).ok()?)
         }
         Type::Timestamp => {
-            let time =
-                timestamps::parse(trimmed, matches!(value, Json::Number(_)), formats, zones)?;
-            Cell::Long(time.timestamp_micros())
+            let is_number = matches!(value, Json::Number(_));
+            Cell::Long(timestamps::parse(trimmed, is_number, formats, zones)?)
         }
         Type::List(_) | Type::Map(..) | Type::Struct(_) => return None,
     })

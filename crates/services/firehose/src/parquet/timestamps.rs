@@ -1,8 +1,11 @@
 //! Parses timestamps: the forms of the OpenX deserializer, and the Joda-Time patterns of Hive's `TimestampFormats`.
 
-use chrono::format::{Parsed, StrftimeItems, parse_and_remainder};
-use chrono::{DateTime, Datelike as _, FixedOffset, NaiveDate, NaiveDateTime, TimeZone as _};
+use jiff::SignedDuration;
+use jiff::civil::{Date, DateTime, Weekday};
+use jiff::fmt::strtime::BrokenDownTime;
+use jiff::tz::Offset;
 use levada_host::time_zones::{Database, Zone};
+use levada_types::calendar::{EPOCH, epoch_micros, rfc3339_micros};
 
 use super::numbers::parse_scaled;
 
@@ -14,7 +17,8 @@ const EPOCH_STRING_LEN_MIN: usize = 9;
 const NUMERIC_LETTERS: &str = "yYxweMdDHkhKmsS";
 const TEXT_LETTERS: &str = "EaZz";
 
-type Time = DateTime<FixedOffset>;
+/// A local time and its offset.
+type Time = (DateTime, Offset);
 
 /// An entry of `TimestampFormats`.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,22 +35,16 @@ pub(super) enum Token {
     Text(char),
 }
 
-/// Parses a value by the first format that matches, or else as a standard form.
+/// Parses a value by the first format that matches, or else as a standard form, into microseconds since 1970.
 pub(super) fn parse(
     text: &str,
     is_number: bool,
     formats: &[Format],
     zones: &Database,
-) -> Option<Time> {
-    let standard = || {
-        if !has_full_year(text) {
-            return None;
-        }
-        let local =
-            || NaiveDateTime::parse_from_str(&text.replace('T', " "), "%Y-%m-%d %H:%M:%S%.f");
-        let time = DateTime::parse_from_rfc3339(text);
-        time.or_else(|_| local().map(|time| time.and_utc().fixed_offset()))
-            .ok()
+) -> Option<i64> {
+    let local = || {
+        let time = DateTime::strptime("%Y-%m-%d %H:%M:%S%.f", text.replace('T', " ")).ok()?;
+        has_full_year(text).then_some((time, Offset::UTC))
     };
     let guessed_epoch = || {
         let may_guess = formats.is_empty() && (is_number || text.len() >= EPOCH_STRING_LEN_MIN);
@@ -61,25 +59,29 @@ pub(super) fn parse(
         )
     };
     let time = formats.iter().find_map(|format| format.parse(text, zones));
-    time.or_else(standard)
-        .or_else(guessed_epoch)
-        .filter(|time| (0..=9_999).contains(&time.year()))
+    let micros = |(local, offset): Time| epoch_micros(local, offset);
+    time.map(micros)
+        .or_else(|| rfc3339_micros(text))
+        .or_else(|| local().or_else(guessed_epoch).map(micros))
 }
 
 /// Parses a date, or the date of a timestamp in its own zone.
-pub(super) fn parse_date(text: &str, formats: &[Format], zones: &Database) -> Option<NaiveDate> {
-    if let Some(time) = formats.iter().find_map(|format| format.parse(text, zones)) {
-        return Some(time.date_naive());
+pub(super) fn parse_date(text: &str, formats: &[Format], zones: &Database) -> Option<Date> {
+    if let Some((local, _)) = formats.iter().find_map(|format| format.parse(text, zones)) {
+        return Some(local.date());
     }
-    let (date, rest) = NaiveDate::parse_and_remainder(text, "%Y-%m-%d").ok()?;
+    let (fields, length) = BrokenDownTime::parse_prefix("%Y-%m-%d", text).ok()?;
     let is_time = matches!(
-        rest.as_bytes(),
+        text.as_bytes()[length..],
         [] | [b'Z'] | [b'T' | b't' | b' ' | b'+' | b'-', b'0'..=b'9', ..]
     );
-    (has_full_year(text) && is_time).then_some(date)
+    fields
+        .to_date()
+        .ok()
+        .filter(|_| has_full_year(text) && is_time)
 }
 
-/// Whether a date starts with a four-digit year. Without this check, chrono would read `24-12-26` as the year 24.
+/// Whether a date starts with a four-digit year. Without this check, jiff would read `24-12-26` as the year 24.
 fn has_full_year(text: &str) -> bool {
     text.find('-') == Some(4)
 }
@@ -87,7 +89,10 @@ fn has_full_year(text: &str) -> bool {
 /// Parses an epoch time whose unit is 10^`scale` microseconds.
 fn parse_epoch_time(text: &str, scale: u32) -> Option<Time> {
     let micros = i64::try_from(parse_scaled(text, scale)?.0).ok()?;
-    Some(DateTime::from_timestamp_micros(micros)?.fixed_offset())
+    let time = EPOCH
+        .checked_add(SignedDuration::from_micros(micros))
+        .ok()?;
+    (time.year() >= 0).then_some((time, Offset::UTC))
 }
 
 impl Format {
@@ -132,7 +137,7 @@ impl Format {
         let Self::Pattern(tokens) = self else {
             return parse_epoch_time(text, 3);
         };
-        let (mut fields, mut zone) = (Parsed::new(), None);
+        let (mut fields, mut zone) = (BrokenDownTime::default(), None);
         for (at, token) in tokens.iter().enumerate() {
             text = match *token {
                 Token::Literal(literal) => {
@@ -153,41 +158,43 @@ impl Format {
             };
         }
         let local = fill_missing_fields(&mut fields).filter(|_| text.is_empty())?;
-        let offset_secs = match (fields.offset(), zone) {
+        let offset = match (fields.offset(), zone) {
             (None, Some(zone)) => {
-                let at_ms = zone
-                    .resolve(local.and_utc().timestamp_millis())
-                    .earliest()?;
-                (zone.offset_ms(at_ms) / 1_000) as i32
+                let local_ms = epoch_micros(local, Offset::UTC).div_euclid(1_000);
+                let at_ms = zone.resolve(local_ms).earliest()?;
+                Offset::from_seconds((zone.offset_ms(at_ms) / 1_000) as i32).ok()?
             }
-            (secs, _) => secs.unwrap_or(0),
+            (offset, _) => offset.unwrap_or(Offset::UTC),
         };
-        FixedOffset::east_opt(offset_secs)?
-            .from_local_datetime(&local)
-            .single()
+        Some((local, offset))
     }
 }
 
-fn set_number(fields: &mut Parsed, letter: char, count: usize, digits: &str) -> Option<()> {
-    let number: i64 = digits.parse().ok()?;
-    let is_short_year = count == 2 && digits.len() == 2;
-    let set = match letter {
-        'y' | 'Y' if is_short_year => fields.set_year_mod_100(number),
-        'y' | 'Y' if number <= 9_999 => fields.set_year(number),
-        'x' if is_short_year => fields.set_isoyear_mod_100(number),
-        'x' if number <= 9_999 => fields.set_isoyear(number),
-        'w' => fields.set_isoweek(number),
-        'e' => fields.set_weekday(u8::try_from(number - 1).ok()?.try_into().ok()?),
-        'M' => fields.set_month(number),
-        'd' => fields.set_day(number),
-        'D' => fields.set_ordinal(number),
-        'H' => fields.set_hour(number),
-        'k' if (1..=24).contains(&number) => fields.set_hour(number % 24),
-        'h' => fields.set_hour12(number),
-        'K' if number < 12 => fields.set_hour12((number + 11) % 12 + 1),
-        'm' => fields.set_minute(number),
-        's' => fields.set_second(number),
-        'S' => fields.set_nanosecond(format!("{digits:0<9}").parse().ok()?),
+fn set_number(fields: &mut BrokenDownTime, letter: char, count: usize, digits: &str) -> Option<()> {
+    let (wide, narrow) = (digits.parse::<i16>().ok(), digits.parse::<i8>().ok());
+    let year = match wide {
+        // Two digits are a year from 1970 to 2069.
+        Some(year) if count == 2 && digits.len() == 2 => Some(1970 + (year + 30) % 100),
+        year => year,
+    };
+    let set = match (letter, narrow) {
+        ('y' | 'Y', _) => fields.set_year(Some(year?)),
+        ('x', _) => fields.set_iso_week_year(Some(year?)),
+        ('D', _) => fields.set_day_of_year(Some(wide?)),
+        ('S', _) if !digits.is_empty() => {
+            fields.set_subsec_nanosecond(format!("{digits:0<9}").parse().ok())
+        }
+        ('w', Some(_)) => fields.set_iso_week(narrow),
+        ('e', Some(day)) => {
+            Weekday::from_monday_one_offset(day).map(|day| fields.set_weekday(Some(day)))
+        }
+        ('M', Some(_)) => fields.set_month(narrow),
+        ('d', Some(_)) => fields.set_day(narrow),
+        ('H', Some(_)) | ('K', Some(..12)) => fields.set_hour(narrow),
+        ('k', Some(hour @ 1..=24)) => fields.set_hour(Some(hour % 24)),
+        ('h', Some(hour @ 1..=12)) => fields.set_hour(Some(hour % 12)),
+        ('m', Some(_)) => fields.set_minute(narrow),
+        ('s', Some(second @ ..=60)) => fields.set_second(Some(second.min(59))),
         _ => return None,
     };
     set.ok()
@@ -195,21 +202,26 @@ fn set_number(fields: &mut Parsed, letter: char, count: usize, digits: &str) -> 
 
 /// Parses a name or a zone, and returns the rest of `text`.
 fn set_text<'t>(
-    fields: &mut Parsed,
+    fields: &mut BrokenDownTime,
     zone: &mut Option<Zone>,
     zones: &Database,
     letter: char,
     text: &'t str,
 ) -> Option<&'t str> {
-    let specifier = match letter {
-        'M' => "%B",
-        'E' => "%A",
-        'a' => "%p",
-        'Z' | 'z' if text.starts_with(['+', '-', 'Z']) => "%#z",
+    let specifiers: &[&str] = match letter {
+        'M' => &["%B", "%b"],
+        'E' => &["%A", "%a"],
+        'a' => &["%p"],
+        'Z' | 'z' if text.starts_with(['+', '-']) => &["%z", "%:::z"],
         'Z' | 'z' => {
             let end = text.find(|c: char| !c.is_ascii_alphanumeric() && !"/_+-".contains(c));
-            let (name, rest) = text.split_at(end.unwrap_or(text.len()));
+            let (name, rest) = text.split_at(if text.starts_with('Z') {
+                1
+            } else {
+                end.unwrap_or(text.len())
+            });
             let hours = match name {
+                "Z" => 0,
                 "EDT" => -4,
                 "EST" | "CDT" => -5,
                 "CST" | "MDT" => -6,
@@ -220,36 +232,35 @@ fn set_text<'t>(
                     return Some(rest);
                 }
             };
-            return fields.set_offset(hours * 3_600).ok().map(|()| rest);
+            fields.set_offset(Some(Offset::constant(hours)));
+            return Some(rest);
         }
         _ => return None,
     };
-    parse_and_remainder(fields, text, StrftimeItems::new(specifier)).ok()
+    let parse = |specifier: &&str| BrokenDownTime::parse_prefix(specifier, text).ok();
+    let (parsed, length) = specifiers.iter().find_map(parse)?;
+    match letter {
+        'M' => fields.set_month(parsed.month()).ok()?,
+        'E' => fields.set_weekday(parsed.weekday()),
+        'a' => fields.set_meridiem(parsed.meridiem()),
+        _ => fields.set_offset(parsed.offset()),
+    }
+    text.get(length..)
 }
 
-/// Fills in defaults for the fields that the pattern lacks. Fields that were parsed are preserved, because chrono's
-/// setters do not overwrite a value.
-fn fill_missing_fields(fields: &mut Parsed) -> Option<NaiveDateTime> {
-    if fields.isoweek().is_none() {
-        if fields.year_mod_100().is_none() {
-            let _ = fields.set_year(1970);
-        }
-        if fields.ordinal().is_none() {
-            let _ = (fields.set_month(1), fields.set_day(1));
+/// Fills in defaults for the fields that the pattern lacks.
+fn fill_missing_fields(fields: &mut BrokenDownTime) -> Option<DateTime> {
+    if fields.iso_week().is_none() && fields.iso_week_year().is_none() {
+        fields.set_year(fields.year().or(Some(1970))).ok()?;
+        if fields.day_of_year().is_none() {
+            fields.set_month(fields.month().or(Some(1))).ok()?;
+            fields.set_day(fields.day().or(Some(1))).ok()?;
         }
     }
-    let _ = (
-        fields.set_ampm(false),
-        fields.set_hour12(12),
-        fields.set_minute(0),
-        fields.set_second(0),
-    );
-    Some(
-        fields
-            .to_naive_date()
-            .ok()?
-            .and_time(fields.to_naive_time().ok()?),
-    )
+    fields.set_hour(fields.hour().or(Some(0))).ok()?;
+    fields.set_minute(fields.minute().or(Some(0))).ok()?;
+    fields.set_second(fields.second().or(Some(0))).ok()?;
+    fields.to_datetime().ok()
 }
 
 #[cfg(test)]
@@ -268,7 +279,7 @@ mod tests {
             ("yesterday", None),
         ] {
             assert_eq!(
-                parse(text, true, &[], &Database::embedded()).map(|time| time.timestamp_micros()),
+                parse(text, true, &[], &Database::embedded()),
                 expected,
                 "{text}"
             );
@@ -304,6 +315,18 @@ mod tests {
                 Some("2027-01-01T00:00:00-05:00"),
             ),
             ("yyyy-DDD HH ZZZ", "2027-087 02 Europe/Berlin", None),
+            ("xxxx-ww-e", "2026-53-5", Some("2027-01-01T00:00:00Z")),
+            ("xxxx-MM-dd", "2026-12-24", None),
+            (
+                "yy a hh Z",
+                "69 AM 12 +01",
+                Some("2069-01-01T00:00:00+01:00"),
+            ),
+            (
+                "yyyy-MM-dd HHZ",
+                "9999-12-31 23Z",
+                Some("9999-12-31T23:00:00Z"),
+            ),
             ("yyyyMMdd", "20260230", None),
             ("yyyy", "2026 x", None),
         ] {
@@ -312,9 +335,12 @@ mod tests {
                 true,
                 &[Format::from_pattern(pattern)],
                 &Database::embedded(),
-            )
-            .map(|time| time.to_rfc3339());
-            assert_eq!(time.as_deref(), expected, "{pattern}");
+            );
+            assert_eq!(
+                time,
+                expected.map(|text| rfc3339_micros(text).unwrap()),
+                "{pattern}"
+            );
         }
         assert!(Format::from_pattern("yyyy-MM-ddTHH").validate().is_err());
     }

@@ -125,8 +125,7 @@ impl UrlRequest<'_> {
                 user_id: caller.user_id(),
             },
         });
-        let time =
-            chrono::DateTime::from_timestamp_millis(self.now_ms.cast_signed()).unwrap_or_default();
+        let time = levada_types::calendar::utc(self.now_ms.cast_signed());
         let text = std::str::from_utf8(self.body).ok();
         let event = Event {
             version: "2.0",
@@ -154,7 +153,7 @@ impl UrlRequest<'_> {
                 request_id: self.id,
                 route_key: DEFAULT_ROUTE,
                 stage: DEFAULT_ROUTE,
-                time: time.format("%d/%b/%Y:%H:%M:%S %z").to_string(),
+                time: time.strftime("%d/%b/%Y:%T +0000").to_string(),
                 time_epoch: self.now_ms,
             },
             body: text.map_or_else(|| BASE64_STANDARD.encode(self.body).into(), Cow::from),

@@ -154,7 +154,7 @@ pub(super) fn is_modified(request: &Request, prefix: &str, object: &Object) -> R
 
 fn http_date(time_ms: u64) -> String {
     levada_types::calendar::utc(time_ms as i64)
-        .format("%a, %d %b %Y %T GMT")
+        .strftime("%a, %d %b %Y %T GMT")
         .to_string()
 }
 

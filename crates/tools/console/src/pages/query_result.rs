@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use levada_types::calendar::days_since_epoch;
+use levada_types::calendar::iso8601_ms;
 use maud::{Html, html};
 use serde_json::{Map, Value, json};
 
@@ -174,19 +174,8 @@ fn time(value: &Value) -> Option<u64> {
     if let Some(number) = value.as_f64() {
         return (number >= TIME_MS_MIN).then_some(number as u64);
     }
-    let text = value.as_str()?.trim_end_matches('Z');
-    let (date, clock) = text.split_once(['T', ' '])?;
-    let parts = |text: &str, by: char| -> Option<Vec<f64>> {
-        text.split(by).map(|part| part.parse().ok()).collect()
-    };
-    let (date, clock) = (parts(date, '-')?, parts(clock, ':')?);
-    let ([year, month, day], [hours, minutes, rest @ ..]) = (&date[..], &clock[..]) else {
-        return None;
-    };
-    let days = days_since_epoch(*year as i64, *month as i64, *day as i64)?;
-    let secs = hours * 3_600.0 + minutes * 60.0 + rest.first().unwrap_or(&0.0);
-    let at_ms = days as f64 * 86_400_000.0 + secs * 1_000.0;
-    (at_ms >= 0.0).then_some(at_ms as u64)
+    let text = value.as_str().filter(|text| text.contains(':'))?;
+    iso8601_ms(text)?.try_into().ok()
 }
 
 impl LiveResult {

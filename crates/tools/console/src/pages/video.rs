@@ -1,7 +1,7 @@
 //! The list of video streams, and a stream's live or recorded playback, with a one-minute clip download.
 
 use levada_admin_model::video::{VideoDetails, VideoList, VideoStream};
-use levada_types::calendar::BasicTime;
+use levada_types::calendar::iso8601_ms;
 use maud::{Html, html};
 use serde::Deserialize;
 use serde_json::json;
@@ -119,10 +119,7 @@ fn requested_time(view: &View<'_>) -> Option<u64> {
     if let Ok(ms) = written.parse() {
         return Some(ms);
     }
-    let digits: String = written.chars().filter(char::is_ascii_digit).collect();
-    let (day, clock) = digits.split_at_checked(8)?;
-    let BasicTime(seconds) = BasicTime::parse(&format!("{day}T{clock:0<6}Z"))?;
-    u64::try_from(seconds).ok()?.checked_mul(1_000)
+    iso8601_ms(written)?.try_into().ok()
 }
 
 pub(crate) async fn one(view: &View<'_>, name: &str) -> Result<Page, PageError> {

@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 
-use levada_types::calendar::days_since_epoch;
+use levada_types::calendar::iso8601_ms;
 
 /// Values that stand for NULL in a column that is not text.
 const NULLS: [&str; 8] = ["", "-", "na", "n/a", "#n/a", "nan", "null", "\\N"];
@@ -120,5 +120,5 @@ fn date(text: &str, is_day_first: bool) -> Option<String> {
         .map(|(month, _)| month)
         .or_else(|| integer(month))?;
     let (year, day) = (integer(year)?, integer(day)?);
-    days_since_epoch(year, month, day).map(|_| format!("{year:04}-{month:02}-{day:02}"))
+    Some(format!("{year:04}-{month:02}-{day:02}")).filter(|date| iso8601_ms(date).is_some())
 }

@@ -207,7 +207,7 @@ fn format_value(value: f64) -> String {
 
 /// A time of the day, with its date.
 fn clock(ms: i64) -> String {
-    utc(ms).format("%m-%d %T").to_string()
+    utc(ms).strftime("%m-%d %T").to_string()
 }
 
 #[cfg(test)]

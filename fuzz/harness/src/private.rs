@@ -64,5 +64,5 @@ pub(crate) fn is_hocon(text: &str) -> bool {
 
 /// Whether the headers have an authentication challenge that HTTP delivery supports.
 pub(crate) fn has_supported_challenge(headers: &http::HeaderMap) -> bool {
-    http_auth::authorization_header(headers, ("user", "password"), "/", "nonce").is_some()
+    http_auth::authorization_header(headers, ("user", "password"), "/").is_some()
 }

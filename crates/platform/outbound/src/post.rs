@@ -50,12 +50,9 @@ impl HttpPost {
         let (StatusCode::UNAUTHORIZED, Some(user)) = (response.status, endpoint.user()) else {
             return Ok(response);
         };
-        let Some(credentials) = http_auth::authorization_header(
-            &response.headers,
-            user,
-            endpoint.path_and_query(),
-            &http_auth::client_nonce(),
-        ) else {
+        let Some(credentials) =
+            http_auth::authorization_header(&response.headers, user, endpoint.path_and_query())
+        else {
             return Ok(response);
         };
         let mut credentials =

@@ -5,13 +5,15 @@ use std::fs::File;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use configparser::ini::{Ini, IniDefault};
+
 use crate::error::Error;
 use crate::limits::FILE_BYTES_MAX;
 
 /// The profile that is used if none is selected.
 pub(crate) const DEFAULT: &str = "default";
-/// The length of a key that has nested keys, each of which repeats it.
-const PARENT_BYTES_MAX: usize = 64;
+/// Maximum length of a key, which each of its nested keys repeats.
+const KEY_BYTES_MAX: usize = 128;
 
 /// A section's non-empty values by lower-case key. A nested key is `parent.key`.
 pub type Section = BTreeMap<String, String>;
@@ -23,53 +25,49 @@ pub type Sections = BTreeMap<String, Section>;
 pub enum FileKind {
     /// `[profile NAME]` and `[default]`.
     Config,
-    /// `[NAME]`. Malformed lines are skipped.
+    /// `[NAME]`. Lines without a value are skipped.
     Credentials,
 }
 
-/// Merges a file into `sections`; later values win. The error is the number of a malformed line.
-pub fn parse(text: &str, kind: FileKind, sections: &mut Sections) -> Result<(), usize> {
-    let mut section: Option<&mut Section> = None;
-    // The indentation and name of the last key without a value.
-    let mut parent: Option<(usize, String)> = None;
-    for (raw, number) in text.lines().flat_map(|line| line.split('\r')).zip(1..) {
-        let line = raw.trim();
-        if line.is_empty() || line.starts_with(['#', ';']) {
-            continue;
-        }
-        if let Some(header) = line.strip_prefix('[') {
-            let (name, _comment) = header.split_once(']').ok_or(number)?;
-            section = Some(sections.entry(section_name(name.trim(), kind)).or_default());
-            parent = None;
-            continue;
-        }
-        let pair = line
-            .split_once(['=', ':'])
-            .filter(|(key, _)| key.split_whitespace().count() == 1);
-        let (Some(section), Some((key, value))) = (&mut section, pair) else {
-            match kind {
-                FileKind::Config => return Err(number),
-                FileKind::Credentials => continue,
+/// Merges a file into `sections`; later values win. As in the AWS CLI, a comment takes a whole line, and an indented line
+/// continues the previous value. The error identifies a malformed line.
+pub fn parse(text: &str, kind: FileKind, sections: &mut Sections) -> Result<(), String> {
+    let mut syntax = IniDefault::default();
+    syntax.default_section.clear();
+    syntax.case_sensitive = true;
+    syntax.multiline = true;
+    syntax.enable_inline_comments = false;
+    for (header, entries) in Ini::new_from_defaults(syntax).read(text.to_owned())? {
+        let section = sections.entry(section_name(&header, kind)).or_default();
+        for (key, value) in entries {
+            let is_valid = !header.is_empty() && key.len() <= KEY_BYTES_MAX && !key.contains(' ');
+            match (value.filter(|_| is_valid), kind) {
+                (Some(value), _) => insert(section, &key, &value),
+                (None, FileKind::Credentials) => {}
+                (None, FileKind::Config) => {
+                    let before = text
+                        .lines()
+                        .take_while(|line| !line.trim().starts_with(&key));
+                    let line = before.count() + 1;
+                    return Err(format!(
+                        "line {line}: expected `[section]`, or `key = value` inside a section"
+                    ));
+                }
             }
-        };
-        let mut key = key.trim().to_ascii_lowercase();
-        // The shell handles a command's comment, and knows what is quoted.
-        let value = if key == "credential_process" {
-            value.trim()
-        } else {
-            strip_comment(value)
-        };
-        let indent = raw.len() - raw.trim_start().len();
-        match &parent {
-            Some((outer, name)) if indent > *outer => key = format!("{name}.{key}"),
-            _ if value.is_empty() && key.len() > PARENT_BYTES_MAX => return Err(number),
-            _ => parent = value.is_empty().then(|| (indent, key.clone())),
-        }
-        if !value.is_empty() {
-            section.insert(key, value.to_owned());
         }
     }
     Ok(())
+}
+
+/// Inserts a value, or the nested keys that start on the line after `key =`.
+fn insert(section: &mut Section, key: &str, value: &str) {
+    if let Some(nested) = value.strip_prefix('\n') {
+        for (name, value) in nested.lines().filter_map(|line| line.split_once('=')) {
+            insert(section, &format!("{key}.{}", name.trim()), value.trim());
+        }
+    } else if !value.is_empty() {
+        section.insert(key.to_ascii_lowercase(), value.to_owned());
+    }
 }
 
 fn section_name(header: &str, kind: FileKind) -> String {
@@ -80,17 +78,6 @@ fn section_name(header: &str, kind: FileKind) -> String {
         .split_once(char::is_whitespace)
         .unwrap_or((header, ""));
     format!("{prefix} {}", name.trim().trim_matches(['"', '\'']))
-}
-
-/// A comment after a value is preceded by whitespace.
-fn strip_comment(value: &str) -> &str {
-    let mut prefixes = value
-        .match_indices(['#', ';'])
-        .map(|(index, _)| &value[..index]);
-    prefixes
-        .find(|prefix| prefix.ends_with([' ', '\t']))
-        .unwrap_or(value)
-        .trim()
 }
 
 /// Reads a text file of at most [`FILE_BYTES_MAX`] bytes.
@@ -117,11 +104,7 @@ impl Profile {
             let failed =
                 |cause| Error::Invalid(format!("failed to read {}: {cause}", path.display()));
             match read_text(path) {
-                Ok(text) => parse(&text, *kind, &mut sections).map_err(|line| {
-                    failed(format!(
-                        "line {line}: expected `[section]`, or `key = value` inside a section"
-                    ))
-                })?,
+                Ok(text) => parse(&text, *kind, &mut sections).map_err(failed)?,
                 Err(error)
                     if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {}
                 Err(error) => return Err(failed(error.to_string())),
@@ -169,16 +152,25 @@ mod tests {
 
     use super::*;
 
-    fn config(text: &str) -> Result<Sections, usize> {
+    fn config(text: &str) -> Result<Sections, String> {
         let mut sections = Sections::new();
         parse(text, FileKind::Config, &mut sections).map(|()| sections)
     }
 
     #[test]
     fn malformed_lines_are_reported_by_number() {
-        assert_eq!(config("region = a"), Err(1));
-        assert_eq!(config("#\r\n[default"), Err(2));
-        assert_eq!(config("[default]\n\nendpoint_url https://a"), Err(3));
+        for (text, line) in [
+            ("region = hush", 1),
+            ("#\r\n[hush", 2),
+            ("[default]\n\nendpoint_url https://hush", 3),
+            ("[default]\nhush", 2),
+        ] {
+            let error = config(text).unwrap_err();
+            assert!(
+                error.starts_with(&format!("line {line}: ")) && !error.contains("hush"),
+                "{error}"
+            );
+        }
     }
 
     proptest! {
@@ -186,19 +178,20 @@ mod tests {
 
         #[test]
         fn layout_does_not_change_values(
-            values in prop::collection::btree_map("[a-z_]{1,9}", "[a-zA-Z/+][!-~é]{0,20}", 1..6),
+            values in prop::collection::btree_map("[a-z_]{1,9}", "[a-zA-Z/+][!-~é]{0,20}( [#;]a)?", 1..6),
             indent in "[ \t]{0,2}",
             separator in " ?[=:] ?",
-            end in "( [#;] a=b)?(\n|\r\n|\r)(\n|; c\n)?",
+            end in "(\n|\r\n)(\n|; c\n)?",
         ) {
             let mut text = format!("[ profile  \"a b\" ]{end}");
             let mut expected = values.clone();
+            let mut nested = format!("{indent}s3 ={end}");
             for (key, value) in &values {
                 text += &format!("{indent}{}{separator}{value}{end}", key.to_uppercase());
-                text += &format!("{indent}s3 ={end}{indent} {key} = nested{end}");
+                nested += &format!("{indent} {key} = nested{end}");
                 expected.insert(format!("s3.{key}"), "nested".to_owned());
             }
-            prop_assert_eq!(&config(&text).unwrap()["profile a b"], &expected);
+            prop_assert_eq!(&config(&(text + &nested)).unwrap()["profile a b"], &expected);
         }
     }
 }

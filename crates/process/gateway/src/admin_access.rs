@@ -18,12 +18,11 @@ use levada_wire::AwsError;
 
 use crate::admin::AdminResponse;
 use crate::admin_dispatch::OperationRequest;
-use crate::browsers::is_loopback;
 use crate::front::Gateway;
 use crate::options::{AdminCallers, GatewayOptions};
 use levada_host::Caller;
 use levada_host::auth::secrets::constant_time_eq;
-use levada_host::web::hostnames::host_of;
+use levada_host::web::hostnames::{host_of, is_loopback};
 use levada_host::web::response::{self, HttpResponse};
 
 const PREFIX: &str = "/_levada/";
@@ -255,9 +254,7 @@ async fn check_read_access(
 /// Whether the request is addressed to the host in `public_url`. A proxy on this machine must pass that host on for signatures
 /// to match, even if it adds no header of its own.
 fn names_public_host(gateway: &Gateway, head: &Parts) -> bool {
-    let Some((_, public)) =
-        (gateway.options.shared.public_url.as_deref()).and_then(|url| url.split_once("://"))
-    else {
+    let Some(public) = &gateway.public_host else {
         return false;
     };
     let header = head
@@ -269,8 +266,7 @@ fn names_public_host(gateway: &Gateway, head: &Parts) -> bool {
         .authority()
         .map(|authority| authority.as_str())
         .or(header);
-    let public = host_of(public);
-    !is_loopback(&public) && named.is_some_and(|named| host_of(named) == public)
+    !is_loopback(public) && named.is_some_and(|named| host_of(named) == *public)
 }
 
 /// Converts an operation's response to HTTP.

@@ -91,7 +91,7 @@ impl Gateway {
     }
 
     /// The host names that a client may have signed: the one in the request, and the public one, which a proxy may have
-    /// replaced.
+    /// replaced. The signature covers the text as it was written, which `url` would normalize.
     pub(crate) fn names<'h>(&'h self, head: &'h Parts) -> impl Iterator<Item = &'h [u8]> {
         let host = head.headers.get(header::HOST).map(HeaderValue::as_bytes);
         let authority = || head.uri.authority().map(|name| name.as_str().as_bytes());

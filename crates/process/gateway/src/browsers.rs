@@ -14,14 +14,14 @@
 //! Node.js, which sends `Accept-Language: *` and `Sec-Fetch-Mode` without `Sec-Fetch-Site`. Such clients may use any
 //! host name.
 
-use std::net::IpAddr;
 use std::str::FromStr;
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, header};
 use levada_wire::protocol::form::Form;
+use url::Url;
 
-use levada_host::web::hostnames::{host_of, is_local};
+use levada_host::web::hostnames::{host_of, is_local, is_loopback, url_host};
 use levada_host::web::response::{self, HttpResponse};
 
 const FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
@@ -55,19 +55,11 @@ impl FromStr for Origin {
         if text == "*" {
             return Ok(Self(text));
         }
-        let text = text.strip_suffix('/').unwrap_or(&text);
-        let (scheme, rest) = text.split_once("://").ok_or(InvalidOrigin)?;
-        let own_port = match scheme {
-            "http" => ":80",
-            "https" => ":443",
-            _ => "",
-        };
-        let rest = rest.strip_suffix(own_port).unwrap_or(rest);
-        let is_clean = !rest.contains(|c: char| c.is_whitespace() || "/?#@,*".contains(c));
-        if scheme.is_empty() || rest.is_empty() || !is_clean {
-            return Err(InvalidOrigin);
-        }
-        Ok(Self(format!("{scheme}://{rest}")))
+        let url = Url::parse(&text).map_err(|_| InvalidOrigin)?;
+        let origin = format!("{}://{}", url.scheme(), url.authority());
+        let is_bare = url.as_str().strip_suffix('/').unwrap_or(url.as_str()) == origin;
+        let is_valid = url.has_host() && is_bare && !origin.contains(['@', ',', '*']);
+        is_valid.then_some(Self(origin)).ok_or(InvalidOrigin)
     }
 }
 
@@ -83,10 +75,9 @@ impl Browsers {
     /// Trusts the given origins, and the host of `public_url`.
     pub(crate) fn new(origins: &[Origin], public_url: Option<&str>) -> Self {
         let known = origins.iter().map(|origin| &*origin.0).chain(public_url);
-        let hosts = known.filter_map(|url| Some(url.split_once("://")?.1));
         Self {
             origins: origins.to_vec(),
-            hosts: hosts.map(host_of).collect(),
+            hosts: known.filter_map(url_host).collect(),
         }
     }
 
@@ -140,8 +131,8 @@ impl Browsers {
             return None;
         }
         if let Some(origin) = origin {
-            let page = origin.split_once("://").map_or("", |(_, page)| page);
-            let is_ours = !page.is_empty() && (page == address || is_loopback(&host_of(page)));
+            let is_ours = has_authority(&origin, &address)
+                || url_host(&origin).is_some_and(|page| is_loopback(&page));
             return (!is_ours).then(|| {
                 format!(
                     "Cross-origin requests from {origin} are not allowed. To allow them, add the origin to http.cors_origins."
@@ -212,14 +203,20 @@ pub(crate) fn is_own_page(head: &Parts, public_url: Option<&str>) -> bool {
     if let Some(site) = text(FETCH_SITE) {
         return site == "same-origin";
     }
-    let Some((_, page)) = text(header::ORIGIN).and_then(|origin| origin.split_once("://")) else {
-        return false;
-    };
     let authority = head.uri.authority().map(|authority| authority.as_str());
-    let called = text(header::HOST).or(authority);
-    let public = public_url.and_then(|url| Some(url.split_once("://")?.1));
-    let is_it = |address: &str| address.eq_ignore_ascii_case(page);
-    called.is_some_and(is_it) || public.is_some_and(is_it)
+    let public = public_url.and_then(|url| Url::parse(url).ok());
+    let own = [
+        text(header::HOST).or(authority),
+        public.as_ref().map(Url::authority),
+    ];
+    text(header::ORIGIN)
+        .is_some_and(|page| own.iter().flatten().any(|own| has_authority(page, own)))
+}
+
+/// Whether an origin has this host and port.
+fn has_authority(origin: &str, address: &str) -> bool {
+    Url::parse(origin)
+        .is_ok_and(|url| url.has_host() && url.authority().eq_ignore_ascii_case(address))
 }
 
 /// Whether a reverse proxy reports that its client used TLS.
@@ -237,11 +234,6 @@ pub(crate) fn add_cors_headers(response: &mut HttpResponse, origin: HeaderValue)
         HeaderValue::from_static(EXPOSED_HEADERS),
     );
     headers.insert(header::VARY, HeaderValue::from_static("origin"));
-}
-
-pub(crate) fn is_loopback(host: &str) -> bool {
-    let is_address = |address: IpAddr| address.to_canonical().is_loopback();
-    host == "localhost" || host.ends_with(".localhost") || host.parse().is_ok_and(is_address)
 }
 
 /// The `Action` parameter of the URL.

@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use levada_broker::RouteError;
+use levada_host::web::hostnames::url_host;
 use levada_host::{Host, Process};
 use levada_identity::Identity;
 use levada_wire::Api;
@@ -32,6 +33,8 @@ pub struct Gateway {
     operator_token: OnceLock<String>,
     pub(crate) admin: Arc<dyn Admin>,
     pub(crate) browsers: Browsers,
+    /// The host in `public_url`.
+    pub(crate) public_host: Option<String>,
     metrics: Arc<RequestMetrics>,
     console: OnceLock<Arc<dyn Console>>,
 }
@@ -56,6 +59,7 @@ impl Gateway {
         let (audit, records) = Audit::new(&options);
         let gateway = Self {
             browsers: Browsers::new(&options.cors_origins, options.shared.public_url.as_deref()),
+            public_host: options.shared.public_url.as_deref().and_then(url_host),
             audit: audit.map(Arc::new),
             options,
             apis,

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use levada_gateway::{TlsError, Validity};
+use levada_host::web::hostnames::url_host;
 use rcgen::{CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose};
 use thiserror::Error;
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -189,9 +190,8 @@ fn names(listen: SocketAddr, public_url: Option<&str>) -> Vec<String> {
         .nodename()
         .to_string_lossy()
         .into_owned());
-    if let Some(host) = public_url.and_then(|url| url.split_once("://")) {
-        let host = host.1.rsplit_once(':').map_or(host.1, |(host, _)| host);
-        add(host.trim_matches(['[', ']']).to_owned());
+    if let Some(host) = public_url.and_then(url_host) {
+        add(host);
     }
     names
 }

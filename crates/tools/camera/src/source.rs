@@ -332,7 +332,7 @@ async fn last_lines(output: Option<ChildStderr>) -> String {
     last.join("; ")
 }
 
-/// Removes the user name and password from a URL.
+/// Removes the user name and password from a URL. `url` would misread a camera's password that has an unescaped `#` or `?`.
 fn without_password(address: &str) -> String {
     let Some((scheme, rest)) = address.split_once("://") else {
         return address.to_owned();

@@ -1,9 +1,8 @@
 //! A server's address: a URL, or for short a host, a host and port, or a port on this machine.
 
 use std::fmt;
-use std::net::IpAddr;
 
-use reqwest::Url;
+use url::{Host, Url};
 
 use crate::error::Error;
 
@@ -61,9 +60,11 @@ impl Endpoint {
 
     /// Whether the host is `localhost` or a loopback address. No name is resolved.
     pub fn is_loopback(&self) -> bool {
-        let host = self.url.host_str().unwrap_or_default();
-        let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
-        host == "localhost" || ip.is_ok_and(|ip| ip.to_canonical().is_loopback())
+        match self.url.host() {
+            Some(Host::Ipv4(ip)) => ip.is_loopback(),
+            Some(Host::Ipv6(ip)) => ip.to_canonical().is_loopback(),
+            host => host == Some(Host::Domain("localhost")),
+        }
     }
 
     /// The URL of a path below this endpoint.

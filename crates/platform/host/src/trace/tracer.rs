@@ -174,6 +174,7 @@ pub fn subscription_target(row: &Subscription) -> &str {
 }
 
 /// Reduces a URL to its scheme and host, because the other parts of a webhook's URL often contain a token.
+/// Unlike `url`, this also handles an invalid URL.
 fn without_secrets(target: &str) -> Cow<'_, str> {
     let Some((scheme, rest)) = target.split_once("://") else {
         return target.into();

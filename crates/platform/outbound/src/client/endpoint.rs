@@ -1,4 +1,7 @@
 //! A parsed HTTP URL.
+//!
+//! It is parsed by `http::Uri`, which preserves the path and query. `url` would remove dot segments and escape characters,
+//! which changes the request that an endpoint receives, and would accept text that the APIs reject, such as `http:///a`.
 
 use std::fmt;
 
@@ -31,8 +34,6 @@ impl fmt::Debug for Endpoint {
 impl Endpoint {
     /// Parses a URL.
     pub fn parse(url: &str) -> Result<Self, BadUrl> {
-        // A fragment is never sent to a server.
-        let url = url.split('#').next().unwrap_or(url);
         let uri: Uri = url.parse().map_err(|_| BadUrl)?;
         let is_tls = match uri.scheme_str() {
             Some("https") => true,

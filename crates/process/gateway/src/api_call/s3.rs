@@ -58,9 +58,10 @@ fn hosted_bucket(gateway: &Gateway, head: &Parts) -> Option<HostedBucket> {
         .headers
         .get(header::HOST)
         .and_then(|host| host.to_str().ok());
-    let public_url = gateway.options.shared.public_url.as_deref();
-    let public_host = public_url.and_then(|url| Some(host_of(url.split_once("://")?.1)));
-    HostedBucket::from_host(&host_of(host.or(head.uri.host())?), public_host.as_deref())
+    HostedBucket::from_host(
+        &host_of(host.or(head.uri.host())?),
+        gateway.public_host.as_deref(),
+    )
 }
 
 /// Handles a client's call.

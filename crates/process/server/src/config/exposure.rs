@@ -1,11 +1,10 @@
 //! Decides whether a node that does not enforce authentication may run uploaded code.
 
-use std::net::IpAddr;
 use std::os::unix::fs::FileTypeExt as _;
 use std::path::Path;
 
 use levada_gateway::AuthMode;
-use levada_host::web::hostnames::host_of;
+use levada_host::web::hostnames::{is_loopback, url_host};
 use rustix::fs::{Access, access};
 
 use super::{Config, ConfigError};
@@ -76,12 +75,6 @@ fn is_writable_socket(path: &Path) -> bool {
 
 /// Whether `public_url` names another host than this machine's loopback.
 pub(super) fn is_remote_url(public_url: Option<&str>) -> bool {
-    !public_url.is_none_or(is_loopback_url)
-}
-
-fn is_loopback_url(url: &str) -> bool {
-    let host = host_of(url.split_once("://").map_or(url, |(_, rest)| rest));
-    matches!(host.as_str(), "localhost" | "localhost.localstack.cloud")
-        || host.ends_with(".localhost")
-        || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+    let is_local = |host: String| is_loopback(&host) || host == "localhost.localstack.cloud";
+    public_url.is_some_and(|url| !url_host(url).is_some_and(is_local))
 }

@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 
 use levada_host::auth::buckets::BucketRules;
 use levada_host::web::hostnames::host_of;
+use url::Url;
 
 use super::{Config, ConfigError, Secret, file};
 
@@ -49,20 +50,17 @@ pub(super) fn complete(file: file::S3) -> Result<S3, ConfigError> {
 
 /// Whether a URL addresses one of this node's listeners, or the same port on another member of the cluster.
 fn is_own_url(url: &str, listeners: &[SocketAddr], members: &[String]) -> bool {
-    let address = url.split_once("://").map_or(url, |(_, address)| address);
-    let default_port = if url.starts_with("https") { 443 } else { 80 };
-    let port = address
-        .rsplit_once(':')
-        .and_then(|(_, port)| port.parse().ok())
-        .unwrap_or(default_port);
-    let host = host_of(address);
+    let Ok(url) = Url::parse(url) else {
+        return false;
+    };
+    let host = host_of(url.host_str().unwrap_or_default());
     let ip = host.parse::<IpAddr>().ok();
     let is_local = host.split('.').any(|label| label == "localhost")
         || ip.is_some_and(|ip| ip.is_loopback() || ip.is_unspecified());
     let is_member = !is_local && members.iter().any(|member| host_of(member) == host);
     listeners.iter().any(|listener| {
         let accepts_local = listener.ip().is_loopback() || listener.ip().is_unspecified();
-        listener.port() == port
+        url.port_or_known_default() == Some(listener.port())
             && (is_member || ip == Some(listener.ip()) || (is_local && accepts_local))
     })
 }

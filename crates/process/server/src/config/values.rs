@@ -71,7 +71,10 @@ pub(super) fn base_url(text: &str) -> ParseResult<String> {
         .iter()
         .find_map(|scheme| text.strip_prefix(scheme))
         .unwrap_or_default();
-    if host.is_empty() || host.contains(|c: char| c.is_whitespace() || "/?#@".contains(c)) {
+    // The text is used as it was written, so it must not rely on the corrections that `url` makes.
+    let is_bare =
+        !host.is_empty() && !host.contains(|c: char| c.is_whitespace() || "/\\?#@".contains(c));
+    if !is_bare || url::Url::parse(text).is_err() {
         return expected("a URL without a path, such as https://queues.example.com");
     }
     Ok(text.to_owned())

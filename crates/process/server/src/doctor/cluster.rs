@@ -1,10 +1,9 @@
 //! Checks a running cluster, using the responses of `/_levada/status` and `/_levada/report`.
 
-use std::net::IpAddr;
-
 use levada_admin_model::report::{MemberReport, Report};
 use levada_admin_model::status::{Member, Status};
 use levada_admin_model::upgrade::{State, Upgrade};
+use levada_host::web::hostnames::{host_of, is_loopback, url_host};
 
 use super::{Finding, UNENCRYPTED_NOTICE, check_free_space, dropped, member_health, repair};
 
@@ -59,17 +58,14 @@ pub fn check_cluster(status: &Status, report: Option<&Report>) -> Vec<Finding> {
 /// Whether a host, with an optional port, can only be this machine. A name that merely starts like a local one does not
 /// count.
 pub fn is_this_machine(host: &str) -> bool {
-    let name = host.rsplit_once(':').map_or(host, |(name, _)| name);
-    let address = name.trim_matches(['[', ']']).parse::<IpAddr>();
-    name == "localhost" || address.is_ok_and(|address| address.is_loopback())
+    is_loopback(&host_of(host))
 }
 
 /// Warns if other machines can reach a cluster that does not enforce authentication.
 fn check_auth_mode(status: &Status) -> Option<Finding> {
     let is_elsewhere = |member: &Member| {
         let address = &member.http_address;
-        let host = address.rsplit_once("://").map(|(_, host)| host);
-        !is_this_machine(host.unwrap_or(address))
+        !is_loopback(&url_host(address).unwrap_or_else(|| host_of(address)))
     };
     let is_reached = status.members.iter().any(is_elsewhere);
     match status.auth.as_str() {

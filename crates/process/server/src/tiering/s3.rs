@@ -30,6 +30,8 @@ struct S3Store {
 }
 
 /// Splits `s3://bucket/prefix`. The error describes what was expected.
+///
+/// The prefix is literal, as in the AWS CLI. `url` would percent-encode it, and so name other objects.
 pub(crate) fn parse_url(url: &str) -> Result<(&str, Path), String> {
     let parse = || {
         let (scheme, rest) = url.trim().split_once("://")?;

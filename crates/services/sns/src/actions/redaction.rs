@@ -1,6 +1,6 @@
 //! Hides the password of a subscription's URL in responses, as AWS does.
 
-/// The endpoint with `****` in place of a password.
+/// The endpoint with `****` in place of a password. The rest must be returned as it was sent, which `url` would normalize.
 pub(super) fn redact_password(endpoint: &str) -> String {
     let redacted = || {
         let (scheme, rest) = endpoint.split_once("://")?;

@@ -30,6 +30,8 @@ pub fn build(base: &str, region: Option<&Region>, account: AccountId, name: &Que
 }
 
 /// Parses a queue URL or its path, with or without the leading slash. The host is ignored, because a cluster has many.
+///
+/// `url` is not used, because it would reject an invalid host, and accept a path with dot segments.
 pub fn parse(url: &str) -> Result<QueueLocator, SqsError> {
     let path = match url.split_once("://") {
         // There is a leading slash if a client uses the whole URL as the request path.

@@ -227,7 +227,8 @@ fn unescaped(delimiter: &str) -> String {
 }
 
 fn region_of(endpoint: &str) -> Option<String> {
-    let (_, host) = endpoint.split_once("://")?;
+    let url = url::Url::parse(endpoint).ok()?;
+    let host = url.host_str()?;
     let mut prefixes = HOST_PREFIXES.iter();
     let host = prefixes.find_map(|prefix| host.strip_prefix(prefix))?;
     let (region, _) = host.split_once(".amazonaws.com")?;

@@ -18,6 +18,7 @@ use levada_client::{Client, Options, Settings};
 use levada_types::read_text_from;
 use regex::bytes::Regex;
 use thiserror::Error;
+use url::{Position, Url};
 
 use crate::convert::{Conversion, Csv, LogFormat, LogPattern};
 use crate::glob::Glob;
@@ -269,11 +270,9 @@ fn checked(
 
 fn endpoint(text: &str) -> Result<String, String> {
     let text = text.trim_end_matches('/');
-    let host = text
-        .strip_prefix("http://")
-        .or_else(|| text.strip_prefix("https://"));
-    let is_odd = |c: char| c.is_whitespace() || "/?#@".contains(c);
-    if host.is_none_or(|host| host.is_empty() || host.contains(is_odd)) {
+    let is_bare =
+        |url: Url| matches!(url.scheme(), "http" | "https") && url[Position::BeforePath..] == *"/";
+    if text.contains('@') || !text.contains("://") || !Url::parse(text).is_ok_and(is_bare) {
         // Do not echo an endpoint that contains a password.
         let shown = if text.contains('@') {
             "the value"

@@ -70,31 +70,19 @@ impl BasicTime {
         Self(time.as_secs().cast_signed())
     }
 
-    /// Parses the basic format.
+    /// Parses the basic format. Every signed request calls this, and jiff's parser takes three times as long.
     pub fn parse(text: &str) -> Option<Self> {
-        let is_basic = matches!(
-            text.as_bytes(),
-            [
-                _,
-                _,
-                _,
-                _,
-                b'0' | b'1',
-                _,
-                _,
-                _,
-                b'T',
-                _,
-                _,
-                _,
-                _,
-                _,
-                b'0'..=b'9',
-                b'Z'
-            ]
-        );
-        let micros = iso8601_micros(text).filter(|_| is_basic)?;
-        Some(Self(micros / 1_000_000))
+        let bytes = text.as_bytes();
+        if bytes.len() != 16 || bytes[8] != b'T' || bytes[15] != b'Z' {
+            return None;
+        }
+        let pair = |at: usize| {
+            let [tens, ones] = [bytes[at], bytes[at + 1]].map(|digit| digit.wrapping_sub(b'0'));
+            (tens < 10 && ones < 10).then(|| (tens * 10 + ones).cast_signed())
+        };
+        let year = i16::from(pair(0)?) * 100 + i16::from(pair(2)?);
+        let time = DateTime::new(year, pair(4)?, pair(6)?, pair(9)?, pair(11)?, pair(13)?, 0);
+        Some(Self(time.ok()?.duration_since(EPOCH).as_secs()))
     }
 }
 
@@ -158,7 +146,7 @@ mod tests {
             ("20150830T12360Z", None),
             ("20150830 123600Z", None),
             ("2015-08-30T12:36Z", None),
-            ("2015-08-30T12:3Z", None),
+            ("2015083éT12360Z", None),
             ("", None),
         ] {
             let read = BasicTime::parse(text);

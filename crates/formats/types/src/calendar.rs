@@ -5,7 +5,7 @@
 use std::fmt;
 
 use jiff::SignedDuration;
-use jiff::civil::{DateTime, datetime};
+use jiff::civil::{Date, DateTime, datetime};
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::Offset;
 
@@ -81,8 +81,11 @@ impl BasicTime {
             (tens < 10 && ones < 10).then(|| (tens * 10 + ones).cast_signed())
         };
         let year = i16::from(pair(0)?) * 100 + i16::from(pair(2)?);
-        let time = DateTime::new(year, pair(4)?, pair(6)?, pair(9)?, pair(11)?, pair(13)?, 0);
-        Some(Self(time.ok()?.duration_since(EPOCH).as_secs()))
+        let date = Date::new(year, pair(4)?, pair(6)?).ok()?;
+        let [hour, minute, second] = [pair(9)?, pair(11)?, pair(13)?].map(i64::from);
+        let is_time = hour < 24 && minute < 60 && second < 61;
+        let midnight = date.duration_since(EPOCH.date()).as_secs();
+        is_time.then_some(Self(midnight + (hour * 60 + minute) * 60 + second))
     }
 }
 

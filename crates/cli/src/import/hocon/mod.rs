@@ -4,6 +4,13 @@
 //!
 //! `parse` makes a syntax tree, `resolve` evaluates it. Includes are listed for the caller and not followed. Work and
 //! depth are bounded, since substitutions in a few lines can expand without limit.
+//!
+//! No crate reads the inputs in `tests`. Each of these also runs out of memory or stack on some, and drops the values' lines:
+//!
+//! - `hocon-rs` 0.2.0 loses a value that an unset `${?NAME}` overrides, drops an unclosed object without an error, and reads
+//!   included files.
+//! - `hocon-parser` 1.14.2 rejects `include classpath(...)`, with which ElasticMQ's files start, and reads included files.
+//! - `hocon` 0.9.0 panics on a no-break space, and on a substitution that is merged with an object.
 
 mod parse;
 mod resolve;

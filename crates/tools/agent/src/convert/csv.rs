@@ -1,5 +1,8 @@
 //! Values with a delimiter between them. A value in double quotes may contain the delimiter, and a quote as two quotes.
 //! As in Amazon's agent, values without a name are left out, and names without a value are null.
+//!
+//! The `csv` crate would change the records. It has only one-byte delimiters, removes the quotes from `"x"y`, and lets an
+//! unclosed quote absorb the remaining columns.
 
 use std::borrow::Cow;
 

@@ -250,6 +250,8 @@ fn is_link(head: &Parts) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::net::IpAddr;
+
     use http::Request;
 
     use levada_host::web::hostnames::is_safe_for_links;

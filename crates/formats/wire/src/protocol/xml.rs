@@ -3,7 +3,7 @@
 //! A shape has one function for both formats. For lists and maps, where the formats differ, a method takes the names
 //! for both.
 
-use std::fmt::{self, Display, Write as _};
+use std::fmt::{self, Display};
 use std::io::Write as _;
 
 use base64::Engine as _;

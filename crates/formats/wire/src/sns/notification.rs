@@ -7,7 +7,7 @@
 //!
 //! The caller does the signing. `string_to_sign` returns the input.
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 
 use base64::display::Base64Display;
 use base64::prelude::BASE64_STANDARD;

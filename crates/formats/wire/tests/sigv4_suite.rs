@@ -46,7 +46,12 @@ fn check(request: &str, context: &Value) -> Result<(), String> {
         let signature = signature.unwrap();
         let params = signature.check_params(&uri, &headers, now)?;
         let secret = text("/credentials/secret_access_key");
-        let key = SigningKey::new(secret, &now.day(), text("/region"), text("/service"));
+        let key = SigningKey::new(
+            secret,
+            &now.to_string()[..8],
+            text("/region"),
+            text("/service"),
+        );
         let request = Signed {
             method: &method,
             uri: &uri,

@@ -1,6 +1,7 @@
 //! Ids, names, time and limits that every layer shares.
 //!
-//! This crate is level 0: it depends on nothing of Levada and does no I/O, except that `clock` reads the time and `text_file` reads files.
+//! This crate is level 0: it depends on nothing of Levada and does no I/O, except that `clock` reads the time and
+//! `text_file` reads files.
 
 pub mod attribute;
 mod backoff;

@@ -52,7 +52,8 @@ fn enabling_logs_does_not_change_the_trace_hash() {
     assert_eq!(hash(&silent), hash(&loud));
 }
 
-/// Ensures that the seeds exercise a Raft group under load (ADR 46). These seeds start with a burst of all producers.
+/// Ensures that the seeds exercise a Raft group under load (`replica/session/flow_control.rs`). These seeds start
+/// with a burst of all producers.
 #[test]
 #[ignore = "slow"]
 fn invariants_hold_while_a_follower_trails() {

@@ -150,6 +150,9 @@ pub(crate) fn run(options: Options) -> ExitCode {
 }
 
 /// Divides the cores among the members on this machine: more threads than cores only displace each other.
+///
+/// Threads are not pinned to cores. That gains less than 10 % on a dedicated machine, and loses about as much on a
+/// shared one. Operators can use `taskset`.
 fn runtime(config: &Config) -> Builder {
     let mut builder = Builder::new_multi_thread();
     // Tokio reads this variable itself.

@@ -19,7 +19,7 @@ const DELAY_MS_MAX: u64 = 120;
 /// The share of large messages, per thousand. They make queues spill from memory to blocks.
 const LARGE_PER_MILLE: u64 = 150;
 const LARGE_BYTES: usize = 24 * 1024;
-/// The share of messages that start a burst without delays, per thousand. In a burst, a follower may trail (ADR 46).
+/// The share of messages that start a burst without delays, per thousand. In a burst, a follower may trail.
 const BURST_PER_MILLE: u64 = 10;
 const BURST_MESSAGES: u32 = 40;
 /// If the seed is a multiple of this, all producers start with a burst. A single burst rarely makes a follower trail,

@@ -1,4 +1,11 @@
 //! The tasks that a node runs as long as it is up.
+//!
+//! Checkpoints are triggered by bytes across all partitions, because that bounds what a restart replays. Entries vary
+//! in size, and a limit per partition would be multiplied by their number. A damaged checkpoint doubles the replay.
+//!
+//! - Above `UNCHECKPOINTED_BYTES_MAX`, the partitions with the most to replay are checkpointed.
+//! - Above the log's purge threshold, so are those that hold its oldest files, before raft-engine has to copy their
+//!   entries.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

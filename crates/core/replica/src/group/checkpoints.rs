@@ -1,7 +1,7 @@
 //! Writes checkpoints of a replica, and purges the log entries that they cover.
 //!
-//! The log is purged only up to the second-newest checkpoint, so that either of the two on disk suffices for a restart
-//! (ADR 12).
+//! The log is purged only up to the second-newest checkpoint, so that either of the two on disk suffices for a restart.
+//! `node/background.rs` decides when checkpoints are written.
 
 use std::io;
 use std::time::Duration;

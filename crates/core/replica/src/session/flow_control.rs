@@ -1,10 +1,12 @@
 //! Flow control of a replication session. Every request costs a wake-up on both nodes and a sync on the follower,
-//! however small it is. Under load, two kinds of requests that no caller waits for are therefore merged (ADR 46):
+//! however small it is. Under load, two kinds of requests that no caller waits for are therefore merged:
 //!
 //! - A commit-only request lingers for the next entries, which carry the commit index too.
 //! - A slow follower, which the quorum repeatedly commits without, receives several entries per request.
 //!
-//! Both only delay messages, which Raft allows, and both stop as soon as a delay has saved no request.
+//! Both only delay messages, which Raft allows, and both stop as soon as a delay has saved no request. Batching also
+//! stops if it delays a commit, or if the leader's disk is slow. Long polls and reads on a batched follower can lag by
+//! `BATCH_DELAY_MAX`.
 
 use std::sync::Arc;
 use std::time::Duration;

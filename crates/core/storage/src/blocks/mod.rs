@@ -4,7 +4,11 @@
 //! `put` does no I/O. A writer thread writes blocks to disk when too many bytes are only in memory, or when a
 //! checkpoint calls `sync_partition`. A block that is dropped before then is never written. Written blocks stay in an
 //! LRU cache. A block whose record log has a backlog is likely to live long, so it is written immediately, and cached
-//! only if there are readers (ADR 56).
+//! only if there are readers. Holding it in memory would cause write bursts, and cache the messages that are read last.
+//! Followers have no readers, so a new leader reads a backlog from disk.
+//!
+//! A queue's payloads are written both to the Raft log and to blocks, because storing them only in the log would gain
+//! about 5 % for batches. A stream's payloads are written once (ADR 75).
 //!
 //! There is no index on disk: startup reads the headers of all blocks and skips their payloads. The store does not
 //! record which blocks are still needed. The checkpoint lists them, and `retain` drops the rest after recovery. Reading

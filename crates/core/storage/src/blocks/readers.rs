@@ -2,7 +2,8 @@
 //!
 //! The store's own cache helps if any blocks are being read. The page cache helps only if a consumer lags by more than
 //! the store's cache holds, which shows up as disk reads. Caching a backlog that is not being read would only churn
-//! pages. See ADR 54 and 56.
+//! pages. A backlog that grew without consumers is therefore read from disk even if memory is free, and disk bandwidth
+//! limits how fast it drains.
 
 /// After the last read, this many segments' worth of new blocks is still cached, in case a consumer has only paused.
 const SEGMENTS_CACHED_AFTER_READ: u64 = 8;

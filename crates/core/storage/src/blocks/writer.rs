@@ -3,6 +3,10 @@
 //! Its priorities are, in order: sync requests, empty segments, blocks beyond the memory budget, backlog blocks, and
 //! sparse segments. A failed write or sync calls the fatal hook. A file is deleted or truncated only after the blocks
 //! copied out of it are synced. Synced data is evicted from the page cache unless it is likely to be read (`readers`).
+//!
+//! Syncs are small, which lowers the tail latency of requests at the cost of a slightly higher median and more IOPS. A
+//! checkpoint waits only for the blocks that existed when it started, and for their replacements. Otherwise it would
+//! never finish under sustained load. A sparse segment is compacted after a delay, unless disk space is low (ADR 86).
 
 mod compaction;
 mod links;
@@ -24,7 +28,7 @@ use crate::disk::{DiskFile, sync_dir};
 /// Target size of one disk write, in bytes.
 const WRITE_TARGET_BYTES: usize = 1 << 20;
 /// The writer syncs after this many bytes. The value is small, because the Raft log shares the disk, and its next sync
-/// waits for these bytes to be written (ADR 55).
+/// waits for these bytes to be written.
 const SYNC_INTERVAL_BYTES: u64 = 1 << 20;
 /// Bytes between syncs while the writer lags behind new blocks. Fewer syncs give more throughput on a slow disk.
 const LAGGING_SYNC_INTERVAL_BYTES: u64 = 8 << 20;

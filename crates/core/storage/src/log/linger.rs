@@ -1,9 +1,13 @@
-//! Decides how long the writer lingers before its next batch on a slow disk (ADR 52).
+//! Decides how long the writer lingers before its next batch on a slow disk.
 //!
 //! A busy partition writes again soon after its previous write completes. If the writer has already started the next
 //! sync by then, partitions alternate, and each entry waits for two syncs. A batch therefore waits for those partitions
 //! of the previous batch that usually write again in less time than a sync takes. A single active partition never
 //! waits.
+//!
+//! Overlapping syncs are not an alternative, because recovery assumes that only the last batch can be torn. On a slow
+//! disk, replication to the slower follower is not batched, so that a commit can use the fastest two of three syncs.
+//! The simulator does not exercise these waits.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

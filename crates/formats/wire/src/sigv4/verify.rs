@@ -3,6 +3,9 @@
 //! [`Signature::check_params`] runs the checks that need neither the key nor the body, so that a request can be rejected
 //! before its body is read. The order and wording of errors follow recorded AWS responses and "Troubleshoot Signature
 //! Version 4 requests".
+//!
+//! Canonical requests are not cached. That would save less than 5 % of a request's CPU time, and add a second
+//! authentication path.
 
 use std::borrow::Cow;
 

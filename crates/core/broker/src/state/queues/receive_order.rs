@@ -3,7 +3,8 @@
 //! The fullest partitions normally come first, and of these the ones that this node leads. That alone would starve a
 //! partition with little traffic, or whose leader has no consumers, so for a quarter of the time one partition, in
 //! rotation, takes priority. The rotation uses time slices instead of counting receives: the receives of a busy node then
-//! go to a remote leader together and share a proposal.
+//! go to a remote leader together and share a proposal. In a three-node cluster, a message can wait up to a second if
+//! all consumers are busy with other partitions.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

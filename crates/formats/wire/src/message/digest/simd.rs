@@ -1,7 +1,8 @@
 //! Computes the MD5 of several inputs in parallel with SIMD, one input per vector element. Source: RFC 1321.
 //!
 //! Each MD5 step depends on the previous one, so a single input leaves most of a core idle. Twelve inputs in parallel
-//! take less time than three in sequence.
+//! take less time than three in sequence. The digest is the only hot spot of a send. Existing crates for parallel MD5 are
+//! alpha releases or use assembly.
 
 use std::array::from_fn;
 

@@ -5,7 +5,7 @@
 //!
 //! [`drain_queue`], [`drain_stream`] and [`run_timers`] are complete workers that need only a handler.
 //!
-//! ADR 61 gives the reasons.
+//! ADR 87 gives the reasons.
 
 mod commit;
 mod limits;

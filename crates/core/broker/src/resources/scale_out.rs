@@ -1,4 +1,4 @@
-//! Adds partitions to standard queues and topics as their load requires (ADRs 76 and 91).
+//! Adds partitions to standard queues and topics as their load requires (ADR 91).
 //!
 //! Each leader measures only its own partition, and sends no requests until a resource needs another one.
 

@@ -1,4 +1,4 @@
-//! Lets a stopping node's workers finish or release their work (ADR 61).
+//! Lets a stopping node's workers finish or release their work (ADR 87).
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! Fan-outs: a message for a topic with many subscriptions is stored in one write. The leader of its partition then
-//! sends it to the subscriptions, one page at a time (ADR 76).
+//! sends it to the subscriptions, one page at a time (ADR 91).
 
 use std::sync::Arc;
 

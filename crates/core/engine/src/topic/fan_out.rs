@@ -1,5 +1,5 @@
 //! Deferred fan-out: a publish is acknowledged once the message is stored, and the message is then sent to one page of
-//! subscriptions at a time (ADR 76).
+//! subscriptions at a time (ADR 91).
 //!
 //! One command adds a page's outbox items and advances the cursor, so each subscription gets the message exactly once.
 

@@ -1,4 +1,4 @@
-//! The path by which every service delivers records to another resource (ADR 61).
+//! The path by which every service delivers records to another resource (ADR 87).
 //!
 //! A service describes a [`Route`] and passes [`Record`]s to [`Host::deliver`](crate::Host::deliver). That authorizes them, applies
 //! quotas, continues their trace, writes them through the registered [`Target`], and records the result in the [`Status`].

@@ -1,8 +1,8 @@
 //! Installs a snapshot from a leader: one at a time, and only if the log does not reach its last entry.
 //!
-//! This works around two openraft bugs. It stops applying entries after a snapshot that ends within the log (openraft
-//! issue 2170). It also purges the entries that a snapshot covers on receipt, although they may still have to be
-//! applied while the previous snapshot is being installed (openraft issue 2116). See ADR 13.
+//! This avoids two bugs of openraft's 0.10 prereleases. They stop applying entries after a snapshot that ends within
+//! the log (openraft issue 2170). They also purge the entries that a snapshot covers on receipt, although these may
+//! still have to be applied while the previous snapshot is being installed (openraft issue 2116). See ADR 13.
 
 use openraft::raft::{AppendEntriesRequest, AppendError};
 

@@ -154,7 +154,7 @@ mod tests {
         let at = Timestamp::from_millis(1);
         let outcome = catalog.apply(
             at,
-            crate::format::Format::FIRST,
+            crate::testing::current_format(),
             proto::Catalog { kind },
             &mut Effects::default(),
         );

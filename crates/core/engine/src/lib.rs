@@ -26,6 +26,8 @@ mod shard;
 mod snapshot;
 mod standard;
 mod table;
+#[cfg(test)]
+mod testing;
 mod tier;
 mod topic;
 mod trace;

@@ -371,7 +371,7 @@ mod tests {
                 .into_iter()
                 .map(|(rows, extra)| (1..rows * SMALL_ROW_BYTES + extra).map(|n| (n % 251) as u8).collect())
                 .collect();
-            let mut rows = Rows::new(Format::from_number(7).unwrap());
+            let mut rows = Rows::new(crate::testing::current_format());
             rows.queue(QueueId(1)).put_all_sliced(8, &entries);
             for (suffix, entry) in (0..).zip(&entries) {
                 let mut writer = Writer::default();
@@ -393,13 +393,15 @@ mod tests {
     }
 
     #[test]
-    fn format_6_writes_no_continuation_rows() {
-        let (mut rows, large) = (
-            Rows::new(Format::from_number(6).unwrap()),
-            Bytes::from(vec![0; 100_000]),
-        );
-        rows.queue(QueueId(1)).put_all_sliced(8, [&large]);
-        rows.queue(QueueId(1)).put_sliced(5, 0, large);
-        assert_eq!(rows.finish().len(), 2);
+    fn continuation_rows_are_written_from_format_7() {
+        let row_count = |format| {
+            let mut rows = Rows::new(Format::from_number(format).unwrap());
+            let large = Bytes::from(vec![0; 100_000]);
+            rows.queue(QueueId(1)).put_all_sliced(8, [&large]);
+            rows.queue(QueueId(1)).put_sliced(5, 0, large);
+            rows.finish().len()
+        };
+        assert_eq!(row_count(6), 2);
+        assert!(row_count(7) > 2);
     }
 }

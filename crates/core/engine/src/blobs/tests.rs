@@ -11,6 +11,7 @@ use crate::Partition;
 use crate::proto::{
     Command, ConfigureTable, DropQueue, Proposal, Record, TableConfig, WriteBlobs, command,
 };
+use crate::testing::new_partition;
 
 const TABLE: QueueId = QueueId(7);
 
@@ -29,7 +30,7 @@ fn apply(partition: &mut Partition, kind: command::Kind) -> Effects {
 }
 
 fn partition() -> Partition {
-    let mut partition = Partition::new(PartitionId(1));
+    let mut partition = new_partition(PartitionId(1));
     let config = Some(TableConfig {
         table: TABLE.0,
         version: 1,

@@ -5,6 +5,7 @@ use levada_types::NodeId;
 use super::*;
 use crate::proto::{CatalogError, MoveTaskStatus as Status, catalog::Kind};
 use crate::snapshot::Rows;
+use crate::testing::current_format;
 
 /// A catalog, a clock, and the effects of the last command.
 #[derive(Default)]
@@ -20,7 +21,7 @@ impl Harness {
         let at = Timestamp::from_millis(self.at_ms);
         let command = proto::Catalog { kind: Some(kind) };
         self.catalog
-            .apply(at, crate::format::Format::FIRST, command, &mut self.effects)
+            .apply(at, current_format(), command, &mut self.effects)
             .kind
             .unwrap()
     }
@@ -98,7 +99,7 @@ impl Harness {
 
     /// Restores a catalog from a snapshot of this one, loading the rows in reverse order.
     fn restored(&self) -> Catalog {
-        let mut rows = Rows::default();
+        let mut rows = Rows::new(current_format());
         self.catalog.encode(&mut rows);
         let mut catalog = Catalog::default();
         for (key, value) in rows.finish().iter().rev() {

@@ -226,7 +226,7 @@ mod tests {
 
     fn set(catalog: &mut Catalog, writes: Vec<proto::ValueWrite>) -> Result<(), CatalogError> {
         catalog.set_values(
-            Format::from_number(6).unwrap(),
+            crate::testing::current_format(),
             proto::SetValues { writes },
             &mut Effects::default(),
         )
@@ -284,16 +284,13 @@ mod tests {
             ..write("b", Some("inactive"), None)
         };
         for writes in [vec![key], vec![write("a", Some("1"), None)]] {
-            let command = proto::SetValues {
-                writes: writes.clone(),
-            };
-            let legacy = catalog.set_values(
-                Format::from_number(5).unwrap(),
-                command,
-                &mut Effects::default(),
-            );
-            assert_eq!(legacy, Err(CatalogError::ValuesFull));
-            assert_eq!(set(&mut catalog, writes), Ok(()));
+            for (format, expected) in [(5, Err(CatalogError::ValuesFull)), (6, Ok(()))] {
+                let format = Format::from_number(format).unwrap();
+                let writes = writes.clone();
+                let command = proto::SetValues { writes };
+                let result = catalog.set_values(format, command, &mut Effects::default());
+                assert_eq!(result, expected);
+            }
         }
         assert_eq!(
             set(&mut catalog, vec![write("a", Some("12"), None)]),

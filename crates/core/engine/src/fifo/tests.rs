@@ -6,6 +6,7 @@ use crate::proto::{
     self, Claimed, DeleteResult, NewMessage, NewVisibility, QueueConfig, ReceiptRef,
     VisibilityResult, command, outcome,
 };
+use crate::testing::new_partition;
 use crate::{Effects, Partition, QueueView};
 
 const QUEUE: u64 = 7;
@@ -24,7 +25,7 @@ impl Harness {
     }
 
     fn with_config(change: impl FnOnce(&mut QueueConfig)) -> Self {
-        let partition = Partition::new(PartitionId(1));
+        let partition = new_partition(PartitionId(1));
         let mut harness = Self {
             partition,
             at_ms: 1_000,
@@ -226,7 +227,7 @@ fn requeued_first_message_of_batch_is_redelivered_without_later_ones() {
     assert_eq!(harness.receive(2), [1, 2]);
     assert_eq!(harness.change(1, 1, 0), VisibilityResult::Changed);
     assert_eq!(harness.woken, 1);
-    assert_eq!(harness.receive(10), [1, 4], "3 waits for 2");
+    assert_eq!(harness.receive(10), [4, 1], "3 waits for 2");
     assert_eq!(harness.change(2, 1, 0), VisibilityResult::Changed);
     assert_eq!(harness.receive(10), [0; 0], "2 waits for 1");
 }
@@ -240,7 +241,7 @@ fn zero_visibility_timeout_returns_message_to_the_front_of_its_group() {
     assert_eq!(harness.receive(1), [1]);
     assert_eq!(harness.change(1, 1, 0), VisibilityResult::Changed);
     assert_eq!(harness.woken, 2);
-    assert_eq!(harness.receive(10), [1, 2, 3]);
+    assert_eq!(harness.receive(10), [3, 1, 2], "a moves behind b");
 }
 
 #[test]
@@ -415,11 +416,11 @@ fn receive_at_in_flight_limit_returns_nothing() {
     harness.delete(1, 1);
     assert_eq!(harness.woken, 1, "c fits within the limit");
     assert_eq!(harness.receive(10), [3]);
-    harness.send("d");
     harness.send("b");
     harness.change(2, 1, 0);
     assert_eq!(harness.woken, 2, "both messages of b");
-    harness.receive(1);
+    harness.send("d");
+    assert_eq!(harness.receive(1), [2]);
     harness.change(3, 1, 43_000);
     harness.delete(2, 2);
     assert_eq!(harness.woken, 1, "b's next");

@@ -307,7 +307,7 @@ mod tests {
             commands: vec![Command { kind }],
             ..Proposal::default()
         };
-        let mut partitions = [0, 1].map(|id| Partition::new(PartitionId(id)));
+        let mut partitions = [0, 1].map(|id| crate::testing::new_partition(PartitionId(id)));
         partitions[0].apply(Timestamp::from_millis(7), proposal, &mut Effects::default());
         assert_eq!(Partition::reconcile(&mut partitions, is_cut), []);
         let shard = partitions[1].shards.values().next().unwrap();

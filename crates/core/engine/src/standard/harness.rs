@@ -11,6 +11,7 @@ use crate::proto::{
     NewVisibility, Outcome, Proposal, QueueConfig, ReceiptRef, Receive, ReceiveOutcome, Record,
     Send, Tick, VisibilityResult, command, outcome,
 };
+use crate::testing::new_partition;
 use crate::{BlockRef, Effects, Location, Partition, Shipment};
 
 pub(super) const Q: QueueId = QueueId(7);
@@ -42,7 +43,7 @@ pub(super) fn config(queue: QueueId) -> QueueConfig {
 impl Harness {
     pub(super) fn new(config: QueueConfig) -> Self {
         let mut harness = Self {
-            partition: Partition::new(PARTITION),
+            partition: new_partition(PARTITION),
             now_ms: 1_000_000,
             effects: Effects::default(),
             continues_from_snapshot: true,

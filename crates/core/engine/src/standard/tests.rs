@@ -12,7 +12,7 @@ use crate::proto::{
 use crate::{Location, OutboxKind};
 
 #[test]
-fn message_with_expired_claim_is_redelivered_first() {
+fn message_with_expired_claim_is_redelivered_after_waiting_messages() {
     let mut harness = Harness::new(config(Q));
     harness.send(3);
     assert_eq!(harness.receive_positions(2), [1, 2]);
@@ -30,17 +30,18 @@ fn message_with_expired_claim_is_redelivered_first() {
         .iter()
         .map(|c| (c.position, c.receive_count))
         .collect();
-    assert_eq!(seen, [(1, 2), (2, 2), (3, 1)]);
-    assert_eq!(again[0].first_received_at, 1_000_000);
-    assert_eq!(again[0].record.as_ref().unwrap().payload, "payload");
+    assert_eq!(seen, [(3, 1), (1, 2), (2, 2)]);
+    assert_eq!(again[1].first_received_at, 1_000_000);
+    assert_eq!(again[1].record.as_ref().unwrap().payload, "payload");
 }
 
 #[test]
 fn receipt_from_an_earlier_receive_still_deletes_the_message() {
     let mut harness = Harness::new(config(Q));
-    harness.send(2);
+    harness.send(1);
     harness.receive(1);
     harness.tick(30_000);
+    harness.send(1);
     assert_eq!(harness.receive(1)[0].receive_count, 2);
     harness.delete(1, 1);
     assert_eq!(harness.counts(), (1, 0, 0));
@@ -298,12 +299,13 @@ fn dead_letter_retains_its_original_send_time() {
         retention_ms: 100_000,
         ..config(DLQ)
     });
-    harness.send(2);
-    for _ in 0..2 {
+    harness.send(1);
+    for generation in 1..=2 {
         assert_eq!(harness.receive_positions(1), [1]);
-        harness.change_visibility(1, if harness.now_ms == 1_000_000 { 1 } else { 2 }, 0);
+        harness.change_visibility(1, generation, 0);
         harness.now_ms += 10_000;
     }
+    harness.send(1);
     assert_eq!(
         harness.receive_positions(1),
         [2],
@@ -315,7 +317,7 @@ fn dead_letter_retains_its_original_send_time() {
         items[0].kind,
         OutboxKind::DeadLetter {
             received_before: 2,
-            first_received_at: Timestamp::ZERO,
+            first_received_at: Timestamp::from_millis(1_000_000),
         }
     );
     assert_eq!(harness.counts(), (0, 1, 0));

@@ -5,7 +5,8 @@ use levada_types::{PartitionId, QueueId, Timestamp};
 use super::*;
 use crate::proto::command::Kind;
 use crate::proto::{self, outcome};
-use crate::{Effects, LogSlice, Partition};
+use crate::testing::partition_in_format;
+use crate::{Effects, FORMAT, LogSlice, Partition};
 
 const LOG: QueueId = QueueId(7);
 const QUEUE: u64 = 20;
@@ -34,13 +35,16 @@ fn object(id: u64, first: u64, last: u64) -> TieredObject {
 
 impl Fixture {
     /// A shard whose record n arrived in minute n and fills a block.
-    fn new(format: u32, records: u64) -> Self {
+    fn new(records: u64) -> Self {
+        Self::in_format(FORMAT, records)
+    }
+
+    fn in_format(format: u32, records: u64) -> Self {
         let mut fixture = Self {
-            partition: Partition::new(PartitionId(1)),
+            partition: partition_in_format(PartitionId(1), format),
             now_ms: 0,
             effects: Effects::default(),
         };
-        fixture.apply(Kind::RaiseFormat(proto::RaiseFormat { format }));
         let queue = proto::ShardQueueConfig {
             queue: QUEUE,
             receive_count_max: 1,
@@ -147,7 +151,7 @@ impl Fixture {
 
 #[test]
 fn blocks_remain_until_the_upload_is_complete() {
-    let mut f = Fixture::new(4, 3);
+    let mut f = Fixture::new(3);
     assert!(f.start(object(1, 1, 2), b""));
     assert_eq!(f.blocks(), [1, 2, 3]);
     assert!(f.complete(1));
@@ -163,8 +167,7 @@ fn blocks_remain_until_the_upload_is_complete() {
 
 #[test]
 fn invalid_uploads_are_rejected() {
-    assert!(!Fixture::new(3, 1).start(object(1, 1, 1), b""));
-    let mut f = Fixture::new(4, 3);
+    let mut f = Fixture::new(3);
     for (first, last) in [(2, 3), (1, 4), (1, 0), (0, 1), (4, 4), (1, u64::MAX)] {
         assert!(!f.start(object(1, first, last), b""), "{first}..={last}");
     }
@@ -180,7 +183,7 @@ fn invalid_uploads_are_rejected() {
 
 #[test]
 fn abandoned_upload_is_queued_for_deletion_twice() {
-    let mut f = Fixture::new(4, 3);
+    let mut f = Fixture::new(3);
     assert!(f.start(object(1, 1, 1), b"") && f.start(object(2, 1, 2), b""));
     assert!(!f.complete(1) && f.complete(2));
     assert_eq!(f.delete_after(DELETE_DELAY_MS), [1]);
@@ -193,7 +196,7 @@ fn abandoned_upload_is_queued_for_deletion_twice() {
 
 #[test]
 fn object_is_deleted_after_its_last_record_expires() {
-    let mut f = Fixture::new(4, 5);
+    let mut f = Fixture::new(5);
     f.upload(1, 2);
     assert!(f.start(object(3, 3, 4), b""));
     f.expire_through(1);
@@ -215,7 +218,7 @@ fn object_is_deleted_after_its_last_record_expires() {
 
 #[test]
 fn objects_are_found_and_expired_across_index_page_boundaries() {
-    let mut f = Fixture::new(4, 300);
+    let mut f = Fixture::new(300);
     (1..=300).for_each(|position| f.upload(position, position));
     f.expire_through(260);
     assert!(f.delete_after(DELETE_DELAY_MS).into_iter().eq(1..=260));
@@ -226,7 +229,7 @@ fn objects_are_found_and_expired_across_index_page_boundaries() {
 
 #[test]
 fn restore_can_take_over_objects_and_convert_them_to_local_blocks() {
-    let mut f = Fixture::new(4, 5);
+    let mut f = Fixture::new(5);
     f.upload(1, 1);
     f.upload(2, 4);
     assert_eq!(f.partition.tier_usage(10).inherited, 2);
@@ -245,8 +248,14 @@ fn restore_can_take_over_objects_and_convert_them_to_local_blocks() {
 
 #[test]
 fn receive_reported_as_undelivered_does_not_count_toward_dead_letter_limit() {
-    for timeout_ms in [0, 10] {
-        let mut f = Fixture::new(4, 2);
+    // From format 7, a last claim is held for 15 s.
+    for (format, timeout_ms, claim_ms) in [
+        (6, 0, 10),
+        (6, 10, 10),
+        (FORMAT, 0, 15_000),
+        (FORMAT, 10, 15_000),
+    ] {
+        let mut f = Fixture::in_format(format, 2);
         f.apply(Kind::Receive(proto::Receive {
             queue: QUEUE,
             messages_max: 2,
@@ -262,7 +271,7 @@ fn receive_reported_as_undelivered_does_not_count_toward_dead_letter_limit() {
             queue: QUEUE,
             receipts,
         }));
-        f.advance_time(10);
+        f.advance_time(claim_ms);
         let ready = |queue| {
             f.partition
                 .view_any_queue(QueueId(queue))
@@ -272,4 +281,10 @@ fn receive_reported_as_undelivered_does_not_count_toward_dead_letter_limit() {
         };
         assert_eq!((ready(QUEUE), ready(QUEUE + 1)), (1, 1));
     }
+}
+
+#[test]
+fn upload_is_rejected_before_format_4() {
+    assert!(!Fixture::in_format(3, 1).start(object(1, 1, 1), b""));
+    assert!(Fixture::in_format(4, 1).start(object(1, 1, 1), b""));
 }

@@ -53,7 +53,7 @@ fn outbox_items_survive_a_snapshot_round_trip() {
     };
     transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 79), published);
     transfers.set_applied(PartitionId(2), 12);
-    let mut rows = Rows::default();
+    let mut rows = Rows::new(crate::testing::current_format());
     transfers.encode(&mut rows);
     let mut back = Transfers::default();
     for (key, value) in rows.finish() {

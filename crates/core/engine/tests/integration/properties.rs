@@ -6,8 +6,9 @@
 
 use std::collections::VecDeque;
 
+use levada_engine::FORMAT;
 use levada_engine::proto::{self, command, outcome};
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{QueueId, Timestamp};
 use proptest::prelude::*;
 
 use crate::listing;
@@ -81,7 +82,7 @@ fn configure(queue: u64, version: u64, fifo: bool, settings: &Settings) -> comma
 }
 
 impl World {
-    fn new(fifo: bool, settings: &Settings) -> Self {
+    fn new(format: u32, fifo: bool, settings: &Settings) -> Self {
         let side = |index: usize| {
             let settings = match index {
                 0 => settings.clone(),
@@ -92,12 +93,15 @@ impl World {
                 },
             };
             let queue = index as u64 + 1;
-            let mut node = Node::new(index as u32 + 1);
+            let mut node = Node::in_format(index as u32 + 1, format);
             node.apply_one(Timestamp::ZERO, configure(queue, 1, fifo, &settings));
-            let model = match fifo {
+            let mut model = match fifo {
                 true => Model::Fifo(Fifo::new(settings)),
                 false => Model::Standard(Standard::new(settings)),
             };
+            if format >= 2 {
+                model!(&mut model, enable_requeue_at_back());
+            }
             QueueUnderTest {
                 node,
                 model,
@@ -195,11 +199,10 @@ impl World {
                 });
             }
             Op::RaiseFormat => {
-                let format = levada_engine::FORMAT;
                 for side in 0..2 {
                     self.apply(
                         side,
-                        command::Kind::RaiseFormat(proto::RaiseFormat { format }),
+                        command::Kind::RaiseFormat(proto::RaiseFormat { format: FORMAT }),
                     );
                     model!(&mut self.sides[side].model, enable_requeue_at_back());
                 }
@@ -568,9 +571,8 @@ impl QueueUnderTest {
     }
 }
 
-fn check_against_model(fifo: bool, settings: &Settings, ops: &[Op]) {
-    let mut world = World::new(fifo, settings);
-    assert_eq!(world.sides[1].node.id, PartitionId(2));
+fn check_against_model(format: u32, fifo: bool, settings: &Settings, ops: &[Op]) {
+    let mut world = World::new(format, fifo, settings);
     for op in ops {
         world.step(op);
     }
@@ -580,11 +582,19 @@ fn check_against_model(fifo: bool, settings: &Settings, ops: &[Op]) {
 proptest! {
     #[test]
     fn standard_queue_matches_the_model(settings in settings(), ops in ops(false)) {
-        check_against_model(false, &settings, &ops);
+        check_against_model(FORMAT, false, &settings, &ops);
     }
 
     #[test]
     fn fifo_queue_matches_the_model(settings in settings(), ops in ops(true)) {
-        check_against_model(true, &settings, &ops);
+        check_against_model(FORMAT, true, &settings, &ops);
+    }
+
+    #[test]
+    fn queue_that_starts_in_format_1_matches_the_model(
+        settings in settings(),
+        (fifo, ops) in any::<bool>().prop_flat_map(|fifo| (Just(fifo), ops(fifo))),
+    ) {
+        check_against_model(1, fifo, &settings, &ops);
     }
 }

@@ -16,8 +16,10 @@ use levada_engine::proto::{
     Command, ConfigureQueue, Delete, NewMessage, Proposal, QueueConfig, ReceiptRef, Receive, Send,
     command, outcome,
 };
-use levada_engine::{Effects, Partition};
+use levada_engine::{Effects, FORMAT, Partition};
 use levada_types::{PartitionId, QueueId, Timestamp};
+
+use crate::support::partition_in_format;
 
 /// This process's resident memory.
 fn resident_bytes() -> usize {
@@ -37,7 +39,7 @@ struct Harness {
 
 impl Harness {
     fn new(fifo: bool) -> Self {
-        let partition = Partition::new(PartitionId(1));
+        let partition = partition_in_format(PartitionId(1), FORMAT);
         let mut harness = Self {
             partition,
             now_ms: 1_000_000,

@@ -207,6 +207,7 @@ impl World {
         assert_eq!(got.claimed.len(), visible.len().min(max as usize));
         let hidden_ms = visibility_ms.unwrap_or(VISIBILITY_MS);
         let at = self.at;
+        self.node.confirm(Timestamp::from_millis(at), &got);
         for claimed in got.claimed {
             let (log, position) = (claimed.log, claimed.position);
             assert!(visible.contains(&(log, position)), "the record was visible");

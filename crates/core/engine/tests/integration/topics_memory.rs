@@ -13,8 +13,10 @@ use levada_engine::proto::{
     Catalog, Command, Proposal, SetSubscription, SetTopic, SubscriptionRow, TopicRow, catalog,
     command,
 };
-use levada_engine::{Effects, Partition};
+use levada_engine::{Effects, FORMAT, Partition};
 use levada_types::{PartitionId, Timestamp};
+
+use crate::support::partition_in_format;
 
 const TOPICS: u64 = 100_000;
 const SUBSCRIPTIONS: u64 = 1_000_000;
@@ -80,7 +82,7 @@ fn subscription(n: u64) -> catalog::Kind {
 #[test]
 #[ignore = "takes a gigabyte"]
 fn measure_memory_of_a_million_subscriptions() {
-    let mut partition = Partition::new(PartitionId::CATALOG);
+    let mut partition = partition_in_format(PartitionId::CATALOG, FORMAT);
     let before = resident_bytes();
     for first in (0..TOPICS).step_by(BATCH as usize) {
         apply(&mut partition, (first..first + BATCH).map(topic));

@@ -75,6 +75,7 @@ transcripts! {
     fifo_groups
     leases
     move_task
+    old_formats
     purge
     releases
     retention

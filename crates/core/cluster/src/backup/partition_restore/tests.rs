@@ -1,9 +1,9 @@
 //! Tests of backup and restore with a block from which compaction has removed records that the snapshot references.
 
-use levada_engine::Effects;
 use levada_engine::proto::{
-    BlobWrite, Command, ConfigureTable, Proposal, TableConfig, WriteBlobs, command,
+    BlobWrite, Command, ConfigureTable, Proposal, RaiseFormat, TableConfig, WriteBlobs, command,
 };
+use levada_engine::{Effects, FORMAT};
 use levada_types::Timestamp;
 
 use super::*;
@@ -18,6 +18,7 @@ fn partition_with_nine_blobs() -> (Partition, BlockId, Vec<(u64, Bytes)>) {
     });
     let writes = (0..9).map(|n| BlobWrite::append(&n.to_string(), vec![0; 30_000].into()));
     let commands = [
+        command::Kind::RaiseFormat(RaiseFormat { format: FORMAT }),
         command::Kind::ConfigureTable(ConfigureTable { config }),
         command::Kind::WriteBlobs(WriteBlobs {
             table: 7,

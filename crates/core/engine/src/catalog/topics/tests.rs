@@ -125,7 +125,7 @@ fn topic_with_many_subscriptions_is_dropped_in_batches() {
         "the name can be reused immediately"
     );
     // A catalog restored between two batches continues to drop subscriptions.
-    let mut rows = crate::snapshot::Rows::default();
+    let mut rows = crate::snapshot::Rows::new(crate::testing::current_format());
     catalog.encode(&mut rows);
     let mut back = Catalog::default();
     for (key, value) in rows.finish() {

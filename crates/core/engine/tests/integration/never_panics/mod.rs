@@ -6,7 +6,7 @@ mod topics;
 
 use bytes::Bytes;
 use levada_engine::proto::{self, catalog, command};
-use levada_engine::{Effects, Partition};
+use levada_engine::{Effects, FORMAT, Partition};
 use levada_types::{PartitionId, Timestamp};
 use proptest::prelude::*;
 use prost::Message;
@@ -415,9 +415,14 @@ fn proposal() -> BoxedStrategy<(u64, proto::Proposal)> {
         .boxed()
 }
 
+/// The format in which a partition starts: usually the current one, and otherwise that of an old log.
+fn initial_format() -> impl Strategy<Value = u32> {
+    prop_oneof![3 => Just(FORMAT), 1 => 1..FORMAT]
+}
+
 /// A partition with both queue types, a table and a topic, at the IDs that random commands use most.
-fn seeded_partition(id: PartitionId) -> Partition {
-    let mut partition = Partition::new(id);
+fn seeded_partition(id: PartitionId, format: u32) -> Partition {
+    let mut partition = crate::support::partition_in_format(id, format);
     let configure = |queue, fifo| {
         let config = proto::QueueConfig {
             queue,
@@ -508,9 +513,9 @@ fn call_read_methods(partition: &Partition) {
 
 proptest! {
     #[test]
-    fn arbitrary_proposals_never_panic(proposals in prop::collection::vec(proposal(), 1..40)) {
+    fn arbitrary_proposals_never_panic(format in initial_format(), proposals in prop::collection::vec(proposal(), 1..40)) {
         let id = PartitionId::CATALOG;
-        let mut partition = seeded_partition(id);
+        let mut partition = seeded_partition(id, format);
         for (at, proposal) in proposals {
             // Round-trip through the encoding, as for a proposal from the log.
             let proposal = proto::Proposal::decode(&*proposal.encode_to_vec()).expect("encoded here");
@@ -526,17 +531,18 @@ proptest! {
     #[test]
     fn random_bytes_never_panic(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         if let Ok(proposal) = proto::Proposal::decode(&*bytes) {
-            seeded_partition(PartitionId::CATALOG).apply(Timestamp::ZERO, proposal, &mut Effects::default());
+            seeded_partition(PartitionId::CATALOG, FORMAT).apply(Timestamp::ZERO, proposal, &mut Effects::default());
         }
     }
 
     #[test]
     fn restoring_corrupt_rows_never_panics(
+        format in initial_format(),
         proposals in prop::collection::vec(proposal(), 1..20),
         damage in prop::collection::vec((any::<prop::sample::Index>(), any::<prop::sample::Index>(), any::<u8>(), any::<bool>()), 1..4),
     ) {
         let id = PartitionId::CATALOG;
-        let mut partition = seeded_partition(id);
+        let mut partition = seeded_partition(id, format);
         for (at, proposal) in proposals {
             let at = partition.last_applied_at().plus_millis(at / 20);
             partition.apply(at, proposal, &mut Effects::default());

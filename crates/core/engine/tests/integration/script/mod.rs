@@ -8,10 +8,10 @@
 //! p1 fence 1 dedup=ID token=N                 a send with token=N is a fenced send
 //! p1 receive 7 [max=10] [visibility=30s] [attempt=A]
 //! p1 delete 7 POSITION#GENERATION ...
-//! p1 change 7 POSITION#GENERATION 20s
+//! p1 change 7 POSITION#GENERATION 20s [renewal]
 //! p1 release|uncount|confirm 7 POSITION#GENERATION ... [visible=TIME held=TIME]
 //! p1 purge 7 | p1 drop 7 | p1 counts 7
-//! p1 format 2                            raises the partition's format
+//! p1 format 2                            as a partition's first command, starts it in an old format; later, raises it
 //! p1 shard 9 [retention=1d] [closed] [limits=RECORDS,BYTES] [version=N] [queues=NUMBER:FROM:VISIBILITY:COUNT,...]
 //! p1 put 9 KEY=DATA ... | p1 read 9 POSITION | p1 since 9 TIME | p1 ends 9
 //! p1 table 9 [indexed] [version=N]
@@ -26,7 +26,8 @@
 //! ship p1 p2 [lost]                      ships an outbox; `lost`: the acknowledgement is lost
 //! ```
 //!
-//! Commands of the catalog are in `catalog.rs`. Messages have ids m1, m2, ... in order of sending.
+//! Partitions start in the current format. Commands of the catalog are in `catalog.rs`. Messages have ids m1,
+//! m2, ... in order of sending.
 
 mod catalog;
 mod shard;
@@ -191,7 +192,7 @@ impl Script {
                 let receipt = Some(receipt(words.plain[3]));
                 let visibility_timeout_ms = parse_ms(words.plain[4]);
                 let changes = vec![proto::NewVisibility {
-                    is_renewal: false,
+                    is_renewal: words.has("renewal"),
                     receipt,
                     visibility_timeout_ms,
                 }];
@@ -204,9 +205,12 @@ impl Script {
             "release" => resolve_command(queue, proto::Resolution::Release, words),
             "uncount" => resolve_command(queue, proto::Resolution::Uncount, words),
             "confirm" => resolve_command(queue, proto::Resolution::Confirm, words),
-            "format" => command::Kind::RaiseFormat(proto::RaiseFormat {
-                format: queue as u32,
-            }),
+            "format" => {
+                let format = queue as u32;
+                let node = self.nodes.entry(p);
+                node.or_insert_with(|| Node::in_format(p, format));
+                command::Kind::RaiseFormat(proto::RaiseFormat { format })
+            }
             "purge" => command::Kind::Purge(proto::Purge { queue }),
             "drop" => command::Kind::DropQueue(proto::DropQueue { queue }),
             "move" => self.move_command(p, queue, words),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use levada_engine::proto::{self, Record, command, outcome};
-use levada_engine::{BlockRef, Effects, Location, Partition, Shipment};
+use levada_engine::{BlockRef, Effects, FORMAT, Location, Partition, Shipment};
 use levada_types::{PartitionId, QueueId, Timestamp};
 use prost::Message;
 
@@ -27,13 +27,32 @@ pub(crate) struct Node {
 /// The proposer ID of all proposals.
 const ORIGIN: u64 = 77;
 
+/// An empty partition in the given format. `Partition::new` starts in format 1, which only the replay of an old log
+/// stays in.
+pub(crate) fn partition_in_format(id: PartitionId, format: u32) -> Partition {
+    let kind = Some(command::Kind::RaiseFormat(proto::RaiseFormat { format }));
+    let proposal = proto::Proposal {
+        commands: vec![proto::Command { kind }],
+        ..Default::default()
+    };
+    let mut partition = Partition::new(id);
+    partition.apply(Timestamp::ZERO, proposal, &mut Effects::default());
+    assert_eq!(partition.format(), format);
+    partition
+}
+
 impl Node {
+    /// An empty partition in the current format.
     pub(crate) fn new(id: u32) -> Self {
+        Self::in_format(id, FORMAT)
+    }
+
+    pub(crate) fn in_format(id: u32, format: u32) -> Self {
         let id = PartitionId(id);
         Self {
             id,
-            partition: Partition::new(id),
-            shadow: Partition::new(id),
+            partition: partition_in_format(id, format),
+            shadow: partition_in_format(id, format),
             blocks: BTreeMap::new(),
             effects: Effects::default(),
             sequence: 0,
@@ -53,8 +72,12 @@ impl Node {
         let claims = held.map(|claimed| proto::ClaimResolution {
             receipt: Some(proto::ReceiptRef {
                 position: claimed.position,
-                generation: claimed.receive_count,
-                log: 0,
+                // Only a queue on a stream names the log, and counts generations apart from receives.
+                generation: match claimed.log {
+                    0 => claimed.receive_count,
+                    _ => claimed.generation,
+                },
+                log: claimed.log,
             }),
             resolution: proto::Resolution::Confirm.into(),
             hold: claimed.hold,

@@ -70,8 +70,13 @@ fn nesting_depth_is_limited() {
     assert!(incoming("ListStreams", CBOR, tags).call.is_err());
 }
 
+/// A decoder that trusted these lengths would also fail to allocate them, and abort the test.
 #[test]
-fn oversized_length_prefix_allocates_no_memory() {
+fn length_prefix_that_exceeds_the_body_is_rejected() {
+    let assert_rejected = |action: &str, hex: &str| {
+        let decoded = incoming(action, CBOR, unhex(hex)).call;
+        assert!(decoded.is_err(), "{action} accepted {hex}");
+    };
     for claim in [
         "5b7fffffffffffffff",
         "7b7fffffffffffffff",
@@ -80,12 +85,11 @@ fn oversized_length_prefix_allocates_no_memory() {
         "5bffffffffffffffff",
         "9affffffff",
     ] {
-        exercise("PutRecord", CBOR, unhex(claim));
+        assert_rejected("PutRecord", claim);
         // As the value of "Data", of "Records", of "StreamName".
         for member in ["6444617461", "675265636f726473", "6a53747265616d4e616d65"] {
             for action in ["PutRecord", "PutRecords"] {
-                let body = unhex(&format!("a1{member}{claim}"));
-                exercise(action, CBOR, body);
+                assert_rejected(action, &format!("a1{member}{claim}"));
             }
         }
     }

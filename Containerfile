@@ -7,7 +7,7 @@
 # For a cluster, also set LEVADA_PEERS_LISTEN=0.0.0.0:7100, LEVADA_PEERS_MEMBERS, and the same LEVADA_PEERS_SECRET on every
 # node, such as the output of `openssl rand -hex 32`.
 
-FROM docker.io/library/rust:1.100-slim-bookworm AS build
+FROM docker.io/library/rust:1.100-slim-trixie AS build
 RUN apt-get update \
     && apt-get install -y --no-install-recommends ca-certificates musl-tools make cmake g++ \
     && rm -rf /var/lib/apt/lists/*

@@ -6,6 +6,7 @@ import socket
 import subprocess
 import sys
 import time
+import zlib
 from pathlib import Path
 
 from support.network import online
@@ -54,8 +55,9 @@ def moto(directory):
 
 def jars_of(name):
     """The jars of a server from Maven Central, as a class path."""
-    jars = TARGET / name
     project = SUPPORT / f"{name}.xml"
+    # Maven leaves the jars of earlier versions in the directory.
+    jars = TARGET / f"{name}-{zlib.crc32(project.read_bytes()):08x}"
     fetch = [require("mvn"), "-B", "-ntp", "-q", "-f", str(project), "dependency:copy-dependencies", f"-DoutputDirectory={jars}"]
     with online():
         done = subprocess.run(fetch, capture_output=True, text=True, timeout=FETCH_TIMEOUT_S)

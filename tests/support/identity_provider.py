@@ -13,7 +13,7 @@ from support.nodes import free_ports
 from support.operate import eventually
 from support.tools import require
 
-PACKAGE = "oidc-provider@9.17.0"
+PACKAGE = "oidc-provider@9.18.0"
 CLIENT_SECRET = "s+cret/%41"
 
 

@@ -8,7 +8,7 @@ require (
 	github.com/rabbitmq/amqp091-go v1.17.0
 	github.com/tidwall/gjson v1.22.4
 	github.com/twmb/franz-go v1.22.6
-	github.com/twmb/franz-go/pkg/kadm v1.20.1
+	github.com/twmb/franz-go/pkg/kadm v1.20.2
 )
 
 require (

@@ -20,7 +20,7 @@ new deployment.BucketDeployment(stack, "Sources", {
 });
 
 const counter = new lambda.Function(stack, "Counter", {
-  runtime: lambda.Runtime.PYTHON_3_12,
+  runtime: lambda.Runtime.PYTHON_3_15,
   code: lambda.Code.fromAsset("counter"),
   handler: "counter.handler",
   timeout: cdk.Duration.seconds(30),

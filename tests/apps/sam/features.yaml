@@ -6,7 +6,7 @@ Conditions:
   IsLive: !Equals [!Ref Stage, live]
 Globals:
   Function:
-    Runtime: python3.12
+    Runtime: python3.15
     Handler: index.handler
     Timeout: 5
     Environment: {Variables: {STAGE: !Ref Stage, LEVEL: info}}
@@ -31,7 +31,7 @@ Resources:
     Properties:
       ContentUri: s3://sam-features/code.zip
       Description: Für alle
-      CompatibleRuntimes: [python3.12]
+      CompatibleRuntimes: [python3.15]
   Consumer:
     Type: AWS::Serverless::Function
     DependsOn: Table

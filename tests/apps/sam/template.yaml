@@ -3,7 +3,7 @@ Description: An order travels from an event bus through a queue to a function, w
 
 Globals:
   Function:
-    Runtime: python3.12
+    Runtime: python3.15
     Timeout: 20
 
 Resources:

@@ -63,7 +63,7 @@ resource "aws_kinesis_stream" "clicks" {
 resource "aws_lambda_function" "bill" {
   function_name    = "bill"
   role             = aws_iam_role.app.arn
-  runtime          = "python3.12"
+  runtime          = "python3.14" # the newest that the provider accepts
   handler          = "app.handler"
   filename         = "app.zip"
   source_code_hash = filebase64sha256("app.zip")

@@ -8,9 +8,11 @@
   <version>1.20.3</version>
   <packaging>pom</packaging>
   <properties>
+    <!-- The Kinesis connector is built for Flink 1. This is the newest 1.20 release whose modules could all be resolved. -->
     <flink.version>1.20.3</flink.version>
     <aws.version>4.3.0-1.19</aws.version>
-    <s3.version>1.20.0</s3.version>
+    <!-- The newest 1.20 release of the S3 plugin that could be resolved. -->
+    <s3.version>1.20.1</s3.version>
     <flink.directory>${env.HOME}/.cache/levada/flink</flink.directory>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
   </properties>
@@ -63,6 +65,7 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
+      <!-- Flink 1.20 uses SLF4J 1.7. -->
       <version>1.7.36</version>
     </dependency>
   </dependencies>
@@ -71,7 +74,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-dependency-plugin</artifactId>
-        <version>3.8.1</version>
+        <version>3.11.0</version>
         <executions>
           <execution>
             <phase>package</phase>

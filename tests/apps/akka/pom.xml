@@ -18,6 +18,7 @@
     <dependency>
       <groupId>com.typesafe.akka</groupId>
       <artifactId>akka-stream_2.13</artifactId>
+      <!-- The last line of Akka under the Apache License. Akka 2.8 has the Business Source License. -->
       <version>2.6.21</version>
     </dependency>
     <dependency>

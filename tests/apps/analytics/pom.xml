@@ -6,6 +6,7 @@
   <artifactId>analytics</artifactId>
   <version>1</version>
   <properties>
+    <!-- The Kinesis connector is built for Flink 1. This is the newest 1.20 release whose modules could all be resolved. -->
     <flink.version>1.20.3</flink.version>
   </properties>
   <dependencies>
@@ -52,6 +53,7 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
+      <!-- Flink 1.20 uses SLF4J 1.7. -->
       <version>1.7.36</version>
     </dependency>
   </dependencies>

@@ -7,6 +7,7 @@
   <properties>
     <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
+    <!-- The newest release of the AWS module that could be resolved. -->
     <beam.version>2.73.0</beam.version>
     <levada.build>target</levada.build>
   </properties>

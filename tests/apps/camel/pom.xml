@@ -14,6 +14,7 @@
       <dependency>
         <groupId>org.apache.camel</groupId>
         <artifactId>camel-bom</artifactId>
+        <!-- The newest release of camel-aws2-sns that could be resolved. -->
         <version>4.17.0</version>
         <type>pom</type>
         <scope>import</scope>

@@ -7,6 +7,7 @@
   <properties>
     <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
+    <!-- The Kinesis connector is built for Flink 1. This is the newest 1.20 release whose modules could all be resolved. -->
     <flink.version>1.20.3</flink.version>
     <levada.build>target</levada.build>
   </properties>
@@ -34,12 +35,13 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
+      <!-- Flink 1.20 uses SLF4J 1.7. -->
       <version>1.7.36</version>
     </dependency>
     <dependency>
       <groupId>software.amazon.awssdk</groupId>
       <artifactId>kinesis</artifactId>
-      <version>2.31.78</version>
+      <version>2.61.10</version>
       <scope>test</scope>
     </dependency>
     <dependency>

@@ -13,7 +13,7 @@
     <dependency>
       <groupId>com.amazonaws</groupId>
       <artifactId>amazon-sqs-java-messaging-lib</artifactId>
-      <version>2.1.4</version>
+      <version>2.1.5</version>
     </dependency>
     <dependency>
       <groupId>org.slf4j</groupId>

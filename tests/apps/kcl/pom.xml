@@ -13,6 +13,7 @@
     <dependency>
       <groupId>software.amazon.kinesis</groupId>
       <artifactId>amazon-kinesis-client</artifactId>
+      <!-- 3.6.0 needs a release of the AWS SDK that could not be resolved. -->
       <version>3.5.4</version>
     </dependency>
     <dependency>

@@ -4,6 +4,7 @@
   <parent>
     <groupId>io.micronaut.platform</groupId>
     <artifactId>micronaut-parent</artifactId>
+    <!-- The newest release whose JMS and messaging modules could be resolved. -->
     <version>4.10.8</version>
   </parent>
   <groupId>levada.apps</groupId>

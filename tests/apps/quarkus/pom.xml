@@ -7,7 +7,8 @@
   <properties>
     <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <quarkus.version>3.33.2</quarkus.version>
+    <!-- The newest AWS extension that could be resolved, 3.14.1, fails to load in Quarkus 4.0.2. -->
+    <quarkus.version>3.40.2.1</quarkus.version>
     <levada.build>target</levada.build>
   </properties>
   <dependencyManagement>

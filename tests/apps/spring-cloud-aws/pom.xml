@@ -4,7 +4,7 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
-    <version>4.2.0</version>
+    <version>4.2.1</version>
   </parent>
   <groupId>levada.apps</groupId>
   <artifactId>spring-cloud-aws</artifactId>
@@ -18,6 +18,7 @@
       <dependency>
         <groupId>io.awspring.cloud</groupId>
         <artifactId>spring-cloud-aws-dependencies</artifactId>
+        <!-- The starters of 4.1.1 could not be resolved. -->
         <version>4.1.0</version>
         <type>pom</type>
         <scope>import</scope>

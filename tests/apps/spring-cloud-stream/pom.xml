@@ -4,6 +4,7 @@
   <parent>
     <groupId>org.springframework.boot</groupId>
     <artifactId>spring-boot-starter-parent</artifactId>
+    <!-- With Spring Boot 4.2, the Kinesis binder 4.0.6 fails with "BeanFactory must not be null". -->
     <version>3.5.16</version>
   </parent>
   <groupId>levada.apps</groupId>
@@ -18,7 +19,8 @@
       <dependency>
         <groupId>org.springframework.cloud</groupId>
         <artifactId>spring-cloud-dependencies</artifactId>
-        <version>2025.0.0</version>
+        <!-- The newest release for Spring Boot 3.5 whose Spring Cloud Stream could be resolved. -->
+        <version>2025.0.1</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>

@@ -8,6 +8,7 @@
   <properties>
     <maven.compiler.release>25</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
+    <!-- 3.6.0 needs a release of the AWS SDK that could not be resolved. -->
     <kcl.version>3.5.4</kcl.version>
     <levada.build>target</levada.build>
   </properties>
@@ -15,6 +16,7 @@
     <profile>
       <id>kcl2</id>
       <properties>
+        <!-- The parent POM of 2.7.4 could not be resolved. -->
         <kcl.version>2.7.2</kcl.version>
       </properties>
     </profile>

@@ -33,6 +33,8 @@ public final class Office {
 
   /** A connection to Levada, with the queues made: JMS has no call for that. */
   public static SQSConnection connect(String endpoint) throws JMSException {
+    // The library deserializes an ObjectMessage only if its class is in a trusted package.
+    System.setProperty("com.amazon.sqs.javamessaging.trustedPackages", Job.class.getPackageName());
     SqsClient sqs =
         SqsClient.builder()
             .endpointOverride(URI.create(endpoint))

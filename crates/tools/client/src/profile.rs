@@ -29,15 +29,16 @@ pub enum FileKind {
     Credentials,
 }
 
-/// Merges a file into `sections`; later values win. As in the AWS CLI, a comment takes a whole line, and an indented line
-/// continues the previous value. The error identifies a malformed line.
+/// Merges a file into `sections`; later values win. As in the AWS CLI, an indented line continues the previous
+/// value. The error identifies a malformed line.
 pub fn parse(text: &str, kind: FileKind, sections: &mut Sections) -> Result<(), String> {
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
     let mut syntax = IniDefault::default();
     syntax.default_section.clear();
     syntax.case_sensitive = true;
     syntax.multiline = true;
     syntax.enable_inline_comments = false;
-    for (header, entries) in Ini::new_from_defaults(syntax).read(text.to_owned())? {
+    for (header, entries) in Ini::new_from_defaults(syntax).read(text.clone())? {
         let section = sections.entry(section_name(&header, kind)).or_default();
         for (key, value) in entries {
             let is_valid = !header.is_empty() && key.len() <= KEY_BYTES_MAX && !key.contains(' ');
@@ -61,12 +62,25 @@ pub fn parse(text: &str, kind: FileKind, sections: &mut Sections) -> Result<(), 
 
 /// Inserts a value, or the nested keys that start on the line after `key =`.
 fn insert(section: &mut Section, key: &str, value: &str) {
-    if let Some(nested) = value.strip_prefix('\n') {
+    if let Some((first, nested)) = value.split_once('\n')
+        && (first.is_empty() || first.starts_with(['#', ';']))
+    {
         for (name, value) in nested.lines().filter_map(|line| line.split_once('=')) {
             insert(section, &format!("{key}.{}", name.trim()), value.trim());
         }
-    } else if !value.is_empty() {
-        section.insert(key.to_ascii_lowercase(), value.to_owned());
+        return;
+    }
+    // As in the SDKs, only whitespace starts a comment, whereas the library would also cut a secret at `#`. The shell handles
+    // the comment of a command.
+    let key = key.to_ascii_lowercase();
+    let mut prefixes = value.match_indices(['#', ';']).map(|(at, _)| &value[..at]);
+    let before_comment = prefixes.find(|prefix| prefix.is_empty() || prefix.ends_with([' ', '\t']));
+    let value = before_comment
+        .filter(|_| key != "credential_process")
+        .unwrap_or(value)
+        .trim();
+    if !value.is_empty() {
+        section.insert(key, value.to_owned());
     }
 }
 
@@ -178,10 +192,10 @@ mod tests {
 
         #[test]
         fn layout_does_not_change_values(
-            values in prop::collection::btree_map("[a-z_]{1,9}", "[a-zA-Z/+][!-~é]{0,20}( [#;]a)?", 1..6),
+            values in prop::collection::btree_map("[a-z_]{1,9}", "[a-zA-Z/+][!-~é]{0,20}", 1..6),
             indent in "[ \t]{0,2}",
             separator in " ?[=:] ?",
-            end in "(\n|\r\n)(\n|; c\n)?",
+            end in "( [#;] a=b)?(\n|\r\n|\r)(\n|; c\n)?",
         ) {
             let mut text = format!("[ profile  \"a b\" ]{end}");
             let mut expected = values.clone();

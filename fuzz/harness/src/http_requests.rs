@@ -13,7 +13,7 @@ use levada_sqs::codec as sqs;
 use levada_types::attribute::{decode_item, encode_item};
 use levada_types::calendar::BasicTime;
 use levada_wire::sigv4::{self, Signed, SigningKey};
-use levada_wire::{Api, ApiRequest, AwsError, Route};
+use levada_wire::{Api, ApiRequest, ApiRoute, AwsError};
 
 use crate::private::{cloudwatch, firehose, has_supported_challenge, lambda, web_tokens};
 
@@ -50,7 +50,7 @@ pub fn requests(data: &[u8]) -> bool {
     let Some((head, body)) = http_request(data).map(Request::into_parts) else {
         return false;
     };
-    let mut route = Route::from_head(&APIS, &head);
+    let mut route = ApiRoute::from_head(&APIS, &head);
     route.working_bytes(&head, &body);
     let decoded = route
         .read(&APIS, &head, &body)

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use levada_types::{PartitionId, QueueId, Receipt};
+use levada_types::{PartitionId, Receipt, ResourceId};
 
 use super::{Invariant, Verdict};
 use crate::event::Event;
 
-type MessageLocation = (PartitionId, QueueId, u64);
+type MessageLocation = (PartitionId, ResourceId, u64);
 
 #[derive(Default)]
 pub(super) struct Deletes {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use levada_engine::proto::StartMoveTask;
-use levada_types::QueueId;
+use levada_types::ResourceId;
 
 use super::Shared;
 use crate::random::Random;
@@ -15,7 +15,7 @@ const DELAY_MS_MIN: u64 = 4_000;
 const DELAY_MS_MAX: u64 = 12_000;
 
 /// Runs until the producers stop.
-pub(super) async fn run(shared: Arc<Shared>, source: QueueId, mut random: Random) {
+pub(super) async fn run(shared: Arc<Shared>, source: ResourceId, mut random: Random) {
     loop {
         let pause = random.within(DELAY_MS_MIN..=DELAY_MS_MAX);
         tokio::time::sleep(Duration::from_millis(pause)).await;

@@ -4,7 +4,7 @@
 use clap::Args;
 use http::Method;
 use levada_admin_model::endpoints::{is_same_resource, name_in_arn};
-use levada_admin_model::routes::{Route, StateRequest, Switch, Usage};
+use levada_admin_model::routes::{RouteSummary, StateRequest, Switch, Usage};
 use levada_client::{QueryService, Request};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -120,7 +120,8 @@ impl Target {
                 usage.state()
             )
         } else {
-            let line = |route: &&Route| format!("{state} {} ({})\n", route.label(), route.region);
+            let line =
+                |route: &&RouteSummary| format!("{state} {} ({})\n", route.label(), route.region);
             changed.iter().map(line).collect()
         };
         if errors.is_empty() {
@@ -130,7 +131,7 @@ impl Target {
         Err(Error::Message(errors.join("\n")))
     }
 
-    async fn send(&self, route: &Route, change: &StateRequest) -> Result<(), Error> {
+    async fn send(&self, route: &RouteSummary, change: &StateRequest) -> Result<(), Error> {
         let client = self.args.client().await?;
         let mut request = Request::rest(change.service, &change.path, change.body);
         request.method = change.method.parse().unwrap_or(Method::POST);

@@ -5,7 +5,7 @@ use std::sync::{Arc, Weak};
 use levada_engine::Arrival;
 use levada_replica::Group;
 use levada_router::{Hooks, Router, Watcher};
-use levada_types::{PartitionId, QueueId};
+use levada_types::{PartitionId, ResourceId};
 
 use crate::resources::dropped_records;
 use crate::state::State;
@@ -28,7 +28,7 @@ impl State {
 }
 
 impl Watcher for State {
-    fn claimable(&self, router: &Router, queue: QueueId, partition: PartitionId) {
+    fn claimable(&self, router: &Router, queue: ResourceId, partition: PartitionId) {
         let catalog = router.catalog();
         if !self.queues.mark_ready(catalog, queue, partition)
             && catalog.read(|rows| rows.topic(queue.0).is_some() || rows.next_queue_id() <= queue)
@@ -37,7 +37,7 @@ impl Watcher for State {
         }
     }
 
-    fn expired(&self, router: &Router, queue: QueueId, count: u64) {
+    fn expired(&self, router: &Router, queue: ResourceId, count: u64) {
         dropped_records::count_expired(router, queue, count);
     }
 

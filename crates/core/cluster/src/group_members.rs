@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use levada_placement::DesiredVoters;
 use levada_replica::{Group, GroupStatus, ProposeError};
-use levada_router::{Route, Router};
+use levada_router::{PartitionRoute, Router};
 use levada_types::{NodeId, PartitionId};
 
 use crate::leader_transfer::leader_candidates;
@@ -16,7 +16,11 @@ use crate::membership::catalog_members;
 const RECONCILE_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// While this node leads the partition, applies catalog changes to it. Runs as long as the node has a replica.
-pub(crate) async fn reconcile_with_catalog(router: Router, route: Arc<Route>, group: Arc<Group>) {
+pub(crate) async fn reconcile_with_catalog(
+    router: Router,
+    route: Arc<PartitionRoute>,
+    group: Arc<Group>,
+) {
     loop {
         let pending = route.next_change().await;
         // Read from the same watch as `leader_changed`, which wakes this loop after an election.

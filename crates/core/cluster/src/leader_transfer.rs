@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_replica::Group;
 use levada_router::method::{self, malformed};
-use levada_router::{DiskHealth, PeerRequest, Route, Router, proto};
+use levada_router::{DiskHealth, PartitionRoute, PeerRequest, Router, proto};
 use levada_rpc::{Class, PeerState, RemoteError};
 use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
@@ -109,7 +109,7 @@ pub async fn transfer_all_leadership(router: &Router) -> usize {
 /// Transfers a partition's leadership to `to`, from whichever node has it. Returns when this node knows the new leader.
 pub(crate) async fn transfer_leadership(
     router: &Router,
-    route: &Route,
+    route: &PartitionRoute,
     to: NodeId,
 ) -> Result<(), String> {
     let partition = route.partition();
@@ -143,7 +143,7 @@ pub(crate) async fn transfer_leadership(
 }
 
 /// Waits for the partition to have a leader. It briefly has none during every transfer, including automatic ones.
-async fn wait_for_leader(route: &Route) -> Result<NodeId, String> {
+async fn wait_for_leader(route: &PartitionRoute) -> Result<NodeId, String> {
     let elected = tokio::time::timeout(TRANSFER_TIMEOUT, route.leader_changed(None)).await;
     elected.ok().flatten().ok_or_else(|| {
         format!(

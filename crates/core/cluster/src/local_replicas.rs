@@ -14,7 +14,8 @@ use futures::future::BoxFuture;
 use levada_placement::REPLICATION_FACTOR;
 use levada_replica::Group;
 use levada_router::{
-    PeerRequest, Route, Router, handle_partition_events, method, proto, run_transfers, watch_health,
+    PartitionRoute, PeerRequest, Router, handle_partition_events, method, proto, run_transfers,
+    watch_health,
 };
 use levada_rpc::{Class, RemoteError};
 use levada_types::{NodeId, PartitionId};
@@ -29,7 +30,7 @@ const REPLICA_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Starts the tasks of a newly opened replica.
-pub fn start_replica_tasks(router: &Router, route: &Arc<Route>, group: &Arc<Group>) {
+pub fn start_replica_tasks(router: &Router, route: &Arc<PartitionRoute>, group: &Arc<Group>) {
     let stop = router.stop().child_token();
     // In a cluster with more members than replicas per partition, this replica may be stale: it may be the target of a
     // move, or may have been replaced while the node was down.
@@ -73,7 +74,11 @@ pub fn start_replica_tasks(router: &Router, route: &Arc<Route>, group: &Arc<Grou
 }
 
 /// Lets a replica serve reads once it has caught up with its leader.
-async fn enable_reads_when_caught_up(router: Router, route: Arc<Route>, group: Arc<Group>) {
+async fn enable_reads_when_caught_up(
+    router: Router,
+    route: Arc<PartitionRoute>,
+    group: Arc<Group>,
+) {
     while !group.status().voters.contains(&router.node()) || router.catch_up(&group).await.is_err()
     {
         tokio::time::sleep(REPLICA_CHECK_INTERVAL).await;
@@ -131,7 +136,7 @@ async fn reconcile(cluster: &Cluster) -> bool {
     settled
 }
 
-async fn open(router: &Router, route: &Arc<Route>) -> bool {
+async fn open(router: &Router, route: &Arc<PartitionRoute>) -> bool {
     let partition = route.partition();
     match router.replicas().open(partition).await {
         Ok(group) => {
@@ -177,7 +182,7 @@ async fn initialize(router: &Router, group: &Group) -> bool {
     }
 }
 
-async fn remove_replica(router: &Router, route: &Arc<Route>) -> bool {
+async fn remove_replica(router: &Router, route: &Arc<PartitionRoute>) -> bool {
     let partition = route.partition();
     if !leader_confirms_removal(router, route).await {
         return false;
@@ -201,7 +206,7 @@ async fn remove_replica(router: &Router, route: &Arc<Route>) -> bool {
     }
 }
 
-async fn leader_confirms_removal(router: &Router, route: &Route) -> bool {
+async fn leader_confirms_removal(router: &Router, route: &PartitionRoute) -> bool {
     let Some(peer) = route
         .leader()
         .and_then(|leader| router.members().peer(leader))

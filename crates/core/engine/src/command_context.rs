@@ -3,7 +3,7 @@
 //! `StandardQueue` and `FifoQueue` have the same methods, which all take a [`CommandContext`]. The enum `Index` in
 //! `partition` dispatches between them.
 
-use levada_types::{QueueId, Timestamp, limits};
+use levada_types::{ResourceId, Timestamp, limits};
 
 use crate::effects::Effects;
 use crate::format::Format;
@@ -14,7 +14,7 @@ use crate::proto::{Hold, QueueConfig};
 pub(crate) struct CommandContext<'a> {
     pub(crate) at: Timestamp,
     pub(crate) format: Format,
-    pub(crate) queue: QueueId,
+    pub(crate) queue: ResourceId,
     pub(crate) config: &'a QueueConfig,
     pub(crate) log: &'a mut Log,
     pub(crate) effects: &'a mut Effects,

@@ -136,7 +136,7 @@ fn redrive(row: &proto::QueueRow, catalog: &Catalog) -> Option<proto::Redrive> {
 mod tests {
     use super::*;
     use crate::Effects;
-    use levada_types::{QueueId, Timestamp};
+    use levada_types::{ResourceId, Timestamp};
 
     fn create(catalog: &mut Catalog, name: &str, attributes: &[(&str, &str)]) -> proto::QueueRow {
         let command = proto::CreateQueue {
@@ -184,7 +184,7 @@ mod tests {
         let source = create(&mut catalog, "a", &[("RedrivePolicy", &policy)]);
         assert_eq!(queue_config_of(&source, &catalog, 1).redrive, None);
         let dead = create(&mut catalog, "dead", &[]);
-        let now = catalog.queue(QueueId(source.queue)).unwrap();
+        let now = catalog.queue(ResourceId(source.queue)).unwrap();
         assert!(
             now.version > source.version,
             "partitions must be reconfigured with the target"

@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use levada_types::{LogId, PartitionId, QueueId};
+use levada_types::{PartitionId, ResourceId};
 
 use crate::config::{queue_config_of, shard_config_of, table_config_of, topic_config_of};
 use crate::proto::{
-    ConfigureQueue, ConfigureShard, ConfigureTable, ConfigureTopic, DropQueue, QueueRow, ShardRow,
-    StreamRow, TableRow, TopicRow, command,
+    ConfigureQueue, ConfigureShard, ConfigureTable, ConfigureTopic, DropResource, QueueRow,
+    ShardRow, StreamRow, TableRow, TopicRow, command,
 };
 use crate::{Catalog, Partition};
 
@@ -60,7 +60,7 @@ impl ResourceRow<'_> {
 }
 
 impl Catalog {
-    fn resource_row(&self, number: LogId) -> Option<ResourceRow<'_>> {
+    fn resource_row(&self, number: ResourceId) -> Option<ResourceRow<'_>> {
         let shard = || {
             self.shard_of(number)
                 .map(|(stream, shard)| ResourceRow::Shard(stream, shard))
@@ -73,7 +73,7 @@ impl Catalog {
     }
 
     /// The command that configures a partition from the row with this ID; `None` if there is no such row.
-    pub fn configuration(&self, number: LogId) -> Option<command::Kind> {
+    pub fn configuration(&self, number: ResourceId) -> Option<command::Kind> {
         Some(self.resource_row(number)?.configure_command(self))
     }
 
@@ -81,7 +81,7 @@ impl Catalog {
     /// partition's configuration version for the resource, if any.
     pub fn reconcile_command(
         &self,
-        number: LogId,
+        number: ResourceId,
         partition: PartitionId,
         current_version: Option<u64>,
     ) -> Option<command::Kind> {
@@ -92,13 +92,14 @@ impl Catalog {
                 (is_behind && row.is_stored_in(partition)).then(|| row.configure_command(self))
             }
             // An ID that the local catalog has not assigned yet belongs to a newer resource, which must not be dropped.
-            None => (current_version.is_some() && self.is_deleted(number))
-                .then_some(command::Kind::DropQueue(DropQueue { queue: number.0 })),
+            None => (current_version.is_some() && self.is_deleted(number)).then_some(
+                command::Kind::DropResource(DropResource { resource: number.0 }),
+            ),
         }
     }
 
     /// Whether the resource with this ID was deleted. False for an ID that the local catalog has not assigned yet.
-    pub fn is_deleted(&self, number: LogId) -> bool {
+    pub fn is_deleted(&self, number: ResourceId) -> bool {
         if let Some(subscription) = number.subscription() {
             return self.subscription(subscription).is_none()
                 && self.next_queue_id().0 > subscription;
@@ -110,7 +111,7 @@ impl Catalog {
     }
 
     /// The IDs of the queues, shards, tables and topics that are assigned to a partition.
-    pub fn resource_ids_in(&self, partition: PartitionId) -> BTreeSet<LogId> {
+    pub fn resource_ids_in(&self, partition: PartitionId) -> BTreeSet<ResourceId> {
         let id = partition.0;
         let queues = self.queues().filter(|row| row.partitions.contains(&id));
         let shards = self.streams().flat_map(|row| &row.shards);
@@ -122,20 +123,20 @@ impl Catalog {
             .chain(shards.map(|shard| shard.log))
             .chain(tables.map(|row| row.table))
             .chain(topics.map(|row| row.topic))
-            .map(QueueId)
+            .map(ResourceId)
             .collect()
     }
 }
 
 impl Partition {
     /// The IDs of the queues, shards, tables and topics in this partition.
-    pub fn resource_ids(&self) -> BTreeSet<LogId> {
+    pub fn resource_ids(&self) -> BTreeSet<ResourceId> {
         let logs = self.queues().chain(self.shards());
         logs.chain(self.tables()).chain(self.topics()).collect()
     }
 
     /// The partition's configuration version for a resource; `None` if it does not have the resource.
-    pub fn config_version_of(&self, number: LogId) -> Option<u64> {
+    pub fn config_version_of(&self, number: ResourceId) -> Option<u64> {
         let shard = self.shard(number).map(|view| view.config_version);
         shard
             .or_else(|| self.table_version(number))

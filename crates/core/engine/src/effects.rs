@@ -3,7 +3,7 @@
 //! The engine produces them, and the replica consumes them.
 
 use bytes::Bytes;
-use levada_types::{PartitionId, QueueId};
+use levada_types::{PartitionId, ResourceId};
 
 use crate::trace::Arrival;
 
@@ -11,7 +11,7 @@ use crate::trace::Arrival;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct BlockRef {
     /// The queue whose log contains the block.
-    pub queue: QueueId,
+    pub queue: ResourceId,
     /// The block's first position.
     pub first: u64,
 }
@@ -29,9 +29,9 @@ pub struct SealedBlock {
 #[derive(Debug, Default)]
 pub struct Effects {
     /// The number of messages that became claimable, by queue. A queue may appear more than once; its counts add up.
-    pub wake: Vec<(QueueId, u32)>,
+    pub wake: Vec<(ResourceId, u32)>,
     /// The number of messages that reached the end of their retention period, by queue.
-    pub expired: Vec<(QueueId, u64)>,
+    pub expired: Vec<(ResourceId, u64)>,
     /// Traced messages that entered a queue through an outbox.
     pub arrivals: Vec<Arrival>,
     /// Newly sealed blocks. Every replica stores them until they are dropped. A block can also appear in `dropped`, if
@@ -39,7 +39,7 @@ pub struct Effects {
     pub sealed: Vec<SealedBlock>,
     /// The shard, position and payload of each new stream record. The payload is also the suffix of the record's
     /// encoded `proto::Record`.
-    pub payloads: Vec<(QueueId, u64, Bytes)>,
+    pub payloads: Vec<(ResourceId, u64, Bytes)>,
     /// Blocks that no longer contain a live record.
     pub dropped: Vec<BlockRef>,
     /// Blocks whose records have moved to an object in tiered storage. A replica retains them until its next
@@ -48,7 +48,7 @@ pub struct Effects {
     /// Destination partitions that have new outbox items, without duplicates.
     pub outbox: Vec<PartitionId>,
     /// Queues whose catalog row was changed or deleted, each once.
-    pub catalog_queues: Vec<QueueId>,
+    pub catalog_queues: Vec<ResourceId>,
     /// Partitions whose catalog row changed, each once.
     pub catalog_partitions: Vec<PartitionId>,
     /// The kind and name of each catalog value that was written or deleted.
@@ -59,7 +59,7 @@ pub struct Effects {
 
 impl Effects {
     /// Records that `count` messages of `queue` became claimable.
-    pub(crate) fn add_wake(&mut self, queue: QueueId, count: u32) {
+    pub(crate) fn add_wake(&mut self, queue: ResourceId, count: u32) {
         match self.wake.last_mut() {
             _ if count == 0 => {}
             Some((q, n)) if *q == queue => *n = n.saturating_add(count),
@@ -68,7 +68,7 @@ impl Effects {
     }
 
     /// Records that `count` messages of `queue` expired.
-    pub(crate) fn add_expired(&mut self, queue: QueueId, count: u64) {
+    pub(crate) fn add_expired(&mut self, queue: ResourceId, count: u64) {
         if count > 0 {
             self.expired.push((queue, count));
         }

@@ -4,7 +4,7 @@
 //! concatenates the bytes, and a caller that may need to retry retains the bytes instead of a copy of the command.
 
 use bytes::Bytes;
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use prost::Message as _;
 
 use crate::proto::{Command, FencedSend, Proposal, command};
@@ -22,7 +22,7 @@ pub struct EncodedCommand {
 /// The properties that the proposal queue uses to batch a command.
 #[derive(Clone, Copy, Debug)]
 enum CommandSummary {
-    Send { queue: QueueId, messages: usize },
+    Send { queue: ResourceId, messages: usize },
     Receive,
     Delete,
     Other,
@@ -35,7 +35,7 @@ impl From<command::Kind> for EncodedCommand {
             | command::Kind::FencedSend(FencedSend {
                 send: Some(send), ..
             }) => CommandSummary::Send {
-                queue: QueueId(send.queue),
+                queue: ResourceId(send.queue),
                 messages: send.messages.len(),
             },
             command::Kind::Receive(_) => CommandSummary::Receive,
@@ -58,7 +58,7 @@ impl EncodedCommand {
     }
 
     /// The queue and the number of messages, if the command is a send.
-    pub const fn as_send(&self) -> Option<(QueueId, usize)> {
+    pub const fn as_send(&self) -> Option<(ResourceId, usize)> {
         match self.summary {
             CommandSummary::Send { queue, messages } => Some((queue, messages)),
             CommandSummary::Receive | CommandSummary::Delete | CommandSummary::Other => None,

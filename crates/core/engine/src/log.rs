@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;
 
 use bytes::Bytes;
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 use prost::Message;
 
 pub use self::footprint::Footprint;
@@ -68,7 +68,7 @@ struct BlockMeta {
 
 /// The log of a queue partition, topic partition or shard.
 pub(crate) struct Log {
-    queue: QueueId,
+    queue: ResourceId,
     /// Records appended within this interval expire together.
     interval_ms: u64,
     /// The position that the next record gets.
@@ -94,12 +94,12 @@ pub(crate) struct Log {
 }
 
 impl Log {
-    pub(crate) fn new(queue: QueueId) -> Self {
+    pub(crate) fn new(queue: ResourceId) -> Self {
         Self::with_expiry_interval(queue, EXPIRY_INTERVAL_MS)
     }
 
     /// Creates a log whose records expire in batches of `interval_ms`. A longer interval shrinks the time index.
-    pub(crate) fn with_expiry_interval(queue: QueueId, interval_ms: u64) -> Self {
+    pub(crate) fn with_expiry_interval(queue: ResourceId, interval_ms: u64) -> Self {
         Self {
             queue,
             interval_ms,
@@ -116,7 +116,7 @@ impl Log {
     }
 
     /// The queue, shard or topic that the log belongs to.
-    pub(crate) fn queue(&self) -> QueueId {
+    pub(crate) fn queue(&self) -> ResourceId {
         self.queue
     }
 

@@ -11,7 +11,7 @@ pub(crate) mod savings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 
 use crate::effects::Effects;
 use crate::log::Log;
@@ -65,7 +65,7 @@ impl Shard {
         let queues = config.queues.iter();
         let queues = queues.map(|queue| (queue.queue, ShardQueue::new(*queue)));
         Self {
-            log: Log::with_expiry_interval(QueueId(config.log), EXPIRY_INTERVAL_MS),
+            log: Log::with_expiry_interval(ResourceId(config.log), EXPIRY_INTERVAL_MS),
             queues: queues.collect(),
             config,
             tier: ShardTier::default(),
@@ -85,7 +85,7 @@ impl Shard {
         let closed = config.closed || self.config.closed;
         if closed && !self.config.closed {
             // Wakes all waiting readers: there will be no more records.
-            effects.add_wake(QueueId(config.log), u32::MAX);
+            effects.add_wake(ResourceId(config.log), u32::MAX);
         }
         self.configure_queues(&config.queues, effects);
         self.config = ShardConfig { closed, ..config };
@@ -160,7 +160,7 @@ impl Shard {
             self.put_batch(at, batch, &mut positions, effects);
         }
         let stored = (self.log.next_position() - first) as u32;
-        effects.add_wake(QueueId(self.config.log), stored);
+        effects.add_wake(ResourceId(self.config.log), stored);
         for queue in self.queues.values_mut() {
             queue.add_records(first, self.log.next_position(), effects);
         }
@@ -366,7 +366,7 @@ mod tests {
     fn closed_shard_rejects_records_permanently() {
         let (mut shard, mut fx) = (shard(0, 0), Effects::default());
         assert_eq!(put(&mut shard, 5, &[10, 10], &mut fx), [1, 2]);
-        assert_eq!(fx.wake, [(QueueId(3), 2)]);
+        assert_eq!(fx.wake, [(ResourceId(3), 2)]);
         assert_eq!(shard.view().bytes_written, 20);
         let closing = ShardConfig {
             version: 2,
@@ -415,7 +415,7 @@ mod tests {
         shard.advance_time(millis(60_000 + DAY_MS), &mut fx);
         assert_eq!((shard.view().horizon, shard.view().next), (3, 4));
         let block = BlockRef {
-            queue: QueueId(3),
+            queue: ResourceId(3),
             first: 1,
         };
         assert_eq!(fx.dropped, [block]);

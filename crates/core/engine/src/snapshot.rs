@@ -10,7 +10,7 @@
 //! value is appended to that row's value on restore.
 
 use bytes::{BufMut, Bytes, BytesMut};
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 use prost::Message;
 use thiserror::Error;
 
@@ -99,7 +99,7 @@ impl Rows {
     }
 
     /// A writer of one queue's rows.
-    pub(crate) fn queue(&mut self, queue: QueueId) -> QueueRows<'_> {
+    pub(crate) fn queue(&mut self, queue: ResourceId) -> QueueRows<'_> {
         QueueRows {
             rows: self,
             table: Table::Queue,
@@ -109,7 +109,7 @@ impl Rows {
     }
 
     /// A writer of one topic's rows.
-    pub(crate) fn topic(&mut self, topic: QueueId) -> QueueRows<'_> {
+    pub(crate) fn topic(&mut self, topic: ResourceId) -> QueueRows<'_> {
         QueueRows {
             rows: self,
             table: Table::Topic,
@@ -129,7 +129,7 @@ impl Rows {
 pub(crate) struct QueueRows<'a> {
     rows: &'a mut Rows,
     table: Table,
-    queue: QueueId,
+    queue: ResourceId,
     section_offset: u8,
 }
 
@@ -372,11 +372,11 @@ mod tests {
                 .map(|(rows, extra)| (1..rows * SMALL_ROW_BYTES + extra).map(|n| (n % 251) as u8).collect())
                 .collect();
             let mut rows = Rows::new(crate::testing::current_format());
-            rows.queue(QueueId(1)).put_all_sliced(8, &entries);
+            rows.queue(ResourceId(1)).put_all_sliced(8, &entries);
             for (suffix, entry) in (0..).zip(&entries) {
                 let mut writer = Writer::default();
                 writer.bytes(entry);
-                rows.topic(QueueId(1)).put_sliced(5, suffix, writer.finish());
+                rows.topic(ResourceId(1)).put_sliced(5, suffix, writer.finish());
             }
             let rows = rows.finish();
             // Seventeen rows must fit into the 128 KiB of a page that sled can evict.
@@ -397,8 +397,8 @@ mod tests {
         let row_count = |format| {
             let mut rows = Rows::new(Format::from_number(format).unwrap());
             let large = Bytes::from(vec![0; 100_000]);
-            rows.queue(QueueId(1)).put_all_sliced(8, [&large]);
-            rows.queue(QueueId(1)).put_sliced(5, 0, large);
+            rows.queue(ResourceId(1)).put_all_sliced(8, [&large]);
+            rows.queue(ResourceId(1)).put_sliced(5, 0, large);
             rows.finish().len()
         };
         assert_eq!(row_count(6), 2);

@@ -15,7 +15,7 @@ pub(crate) mod fan_out;
 
 use std::collections::BTreeMap;
 
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 
 use self::fan_out::FanOut;
 use crate::effects::Effects;
@@ -97,7 +97,7 @@ pub(crate) struct OutboxContext<'a> {
 impl Topic {
     pub(crate) fn new(config: TopicConfig) -> Self {
         Self {
-            log: Log::with_expiry_interval(QueueId(config.topic), EXPIRY_INTERVAL_MS),
+            log: Log::with_expiry_interval(ResourceId(config.topic), EXPIRY_INTERVAL_MS),
             config,
             archive_from: 1,
             deduplication: Deduplication::default(),
@@ -488,6 +488,7 @@ fn push_to_outbox(
         is_first_variant,
     };
     let from = (log.queue(), position);
-    out.transfers.push(partition, QueueId(to.queue), from, kind);
+    out.transfers
+        .push(partition, ResourceId(to.queue), from, kind);
     out.effects.add_outbox_destination(partition);
 }

@@ -1,7 +1,7 @@
 //! Carries the trace context of messages that move between queues, and reports their arrival (ADR 77).
 
 use bytes::Bytes;
-use levada_types::{QueueId, SpanContext, Timestamp};
+use levada_types::{ResourceId, SpanContext, Timestamp};
 
 use crate::proto::Record;
 use crate::transfer::hash_u64;
@@ -14,14 +14,14 @@ pub enum ArrivalCause {
     /// It reached the receive limit of its source queue.
     DeadLetter,
     /// It was moved from the given queue.
-    Moved(QueueId),
+    Moved(ResourceId),
 }
 
 /// A traced message has entered a queue through an outbox.
 #[derive(Clone, Debug)]
 pub struct Arrival {
     /// The destination queue.
-    pub queue: QueueId,
+    pub queue: ResourceId,
     /// The message's position in the queue partition.
     pub position: u64,
     /// The message's ID in the destination queue.
@@ -46,7 +46,7 @@ impl Record {
     /// Gives a traced record a new span for its arrival in `queue`. The span ID is the same on every replica.
     pub(crate) fn start_arrival_span(
         &mut self,
-        queue: QueueId,
+        queue: ResourceId,
         position: u64,
         at: Timestamp,
         cause: ArrivalCause,

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use bytes::Bytes;
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 use sha2::{Digest, Sha256};
 
 use crate::proto::{Deliver, Record, TransferItem};
@@ -22,9 +22,9 @@ pub struct OutboxItem {
     /// The item's sequence number for its destination partition. Numbers increase, and may have gaps.
     pub number: u64,
     /// The destination queue.
-    pub to_queue: QueueId,
+    pub to_queue: ResourceId,
     /// The queue or topic whose log holds the record.
-    pub from_queue: QueueId,
+    pub from_queue: ResourceId,
     /// The record's position in that log. `Partition::locate` finds the payload.
     pub position: u64,
     /// The reason for the transfer.
@@ -61,7 +61,7 @@ pub enum OutboxKind {
 pub struct Shipment {
     deliver: Deliver,
     /// The 1-based index of each published record in `deliver.shared`, by source log and position.
-    shared: BTreeMap<(QueueId, u64), u32>,
+    shared: BTreeMap<(ResourceId, u64), u32>,
     payload_bytes: usize,
     destination_bytes: usize,
 }
@@ -153,7 +153,7 @@ impl Shipment {
         self.deliver.items.push(transfer);
     }
 
-    fn add_shared_record(&mut self, from: (QueueId, u64), record: Record) -> u32 {
+    fn add_shared_record(&mut self, from: (ResourceId, u64), record: Record) -> u32 {
         self.payload_bytes += record.payload.len();
         self.deliver.shared.push(record);
         // A command holds far fewer than 2^32 records.
@@ -272,8 +272,8 @@ impl Transfers {
     pub(crate) fn push(
         &mut self,
         to: PartitionId,
-        to_queue: QueueId,
-        (from_queue, position): (QueueId, u64),
+        to_queue: ResourceId,
+        (from_queue, position): (ResourceId, u64),
         kind: OutboxKind,
     ) {
         let outbox = self.outboxes.entry(to).or_default();
@@ -301,7 +301,7 @@ impl Transfers {
     }
 
     /// Drops every item whose record is in the log of `queue`.
-    pub(crate) fn drop_items_from(&mut self, queue: QueueId) {
+    pub(crate) fn drop_items_from(&mut self, queue: ResourceId) {
         self.drop_items_at(queue, &(0..u64::MAX));
     }
 
@@ -311,7 +311,7 @@ impl Transfers {
     }
 
     /// Drops the items whose records are at these positions.
-    pub(crate) fn drop_items_at(&mut self, queue: QueueId, positions: &Range<u64>) {
+    pub(crate) fn drop_items_at(&mut self, queue: ResourceId, positions: &Range<u64>) {
         for outbox in self.outboxes.values_mut() {
             let before = outbox.items.len();
             outbox
@@ -350,7 +350,7 @@ impl Transfers {
     }
 
     /// The log and position of every item's record.
-    pub(crate) fn record_positions(&self) -> impl Iterator<Item = (QueueId, u64)> + '_ {
+    pub(crate) fn record_positions(&self) -> impl Iterator<Item = (ResourceId, u64)> + '_ {
         let items = self.outboxes.values().flat_map(|o| &o.items);
         items.map(|item| (item.from_queue, item.position))
     }
@@ -457,7 +457,7 @@ fn encode_item(item: &OutboxItem) -> Bytes {
 }
 
 fn decode_item(number: u64, r: &mut Reader<'_>) -> Result<OutboxItem, RestoreError> {
-    let (to_queue, from_queue, position) = (QueueId(r.u64()?), QueueId(r.u64()?), r.u64()?);
+    let (to_queue, from_queue, position) = (ResourceId(r.u64()?), ResourceId(r.u64()?), r.u64()?);
     let kind = match r.u64()? {
         0 => OutboxKind::DeadLetter {
             received_before: r.u32()?,

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use levada_cluster::{Cluster, check_format};
 use levada_replica::{Group, GroupStatus};
-use levada_router::{Route, Router};
+use levada_router::{PartitionRoute, Router};
 use levada_rpc::OUTDATED_PEER;
 use levada_types::{NodeId, PartitionId};
 
@@ -55,7 +55,7 @@ impl Readiness {
 
     /// Whether this node leads a partition without a reachable majority of voters. It then remains the leader, but
     /// commits nothing.
-    fn leads_without_quorum(&self, route: &Route) -> bool {
+    fn leads_without_quorum(&self, route: &PartitionRoute) -> bool {
         let leader_group = route.leader_group();
         leader_group.is_some_and(|group| !self.router.has_majority(&group.status().voters))
     }

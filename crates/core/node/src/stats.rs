@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use levada_broker::QueueCounts;
-use levada_types::QueueId;
+use levada_types::ResourceId;
 
 use crate::Node;
 
@@ -13,10 +13,10 @@ use crate::Node;
 pub struct NodeStats {
     /// For each queue, over the partitions that this node leads: the message counts, and the age in milliseconds of the
     /// oldest message that can be received.
-    pub queues: Vec<(QueueId, QueueCounts, u64)>,
+    pub queues: Vec<(ResourceId, QueueCounts, u64)>,
     /// For each queue on a stream, over the shards that this node leads: the number of records that expired before they
     /// were acknowledged.
-    pub expired_in_stream_queues: BTreeMap<QueueId, u64>,
+    pub expired_in_stream_queues: BTreeMap<ResourceId, u64>,
     /// How far the wall clock is ahead of cluster time, in milliseconds.
     pub clock_offset_ms: i64,
     /// Whether the wall clock disagrees with the majority.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use levada_cluster::RepairStatus;
 use levada_engine::proto::{MemberRow, MembersChange, MembersChangeKind};
-use levada_router::{Route, Router};
+use levada_router::{PartitionRoute, Router};
 use levada_rpc::PeerState;
 use levada_types::{NodeId, PartitionId};
 
@@ -164,7 +164,7 @@ impl Node {
     }
 }
 
-fn partition_status(router: &Router, route: &Route) -> PartitionStatus {
+fn partition_status(router: &Router, route: &PartitionRoute) -> PartitionStatus {
     let partition = route.partition();
     let status = route.group().map(|group| group.status());
     let lag = status.iter().flat_map(|status| {

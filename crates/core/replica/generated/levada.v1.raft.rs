@@ -114,7 +114,7 @@ pub struct VoteRequest {
     pub leadership_transfer: bool,
     #[prost(uint64, tag = "4")]
     pub to: u64,
-    /// With `leadership_transfer`: the vote of the leader that started the transfer. Absent before 0.4.0.
+    /// With `leadership_transfer`: the vote of the leader that started the transfer.
     #[prost(message, optional, tag = "5")]
     pub transfer_from: ::core::option::Option<Vote>,
 }

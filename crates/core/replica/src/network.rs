@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use levada_rpc::{CallError, Class, Peer, Peers};
 use levada_storage::blocks::{BlockId, BlockStore};
-use levada_types::{NodeId, PartitionId, QueueId};
+use levada_types::{NodeId, PartitionId, ResourceId};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::impls::BasicNode;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
@@ -456,7 +456,7 @@ impl Connection {
 pub(crate) fn block_id_from_proto(partition: PartitionId, name: &proto::BlockName) -> BlockId {
     BlockId {
         partition,
-        log: QueueId(name.queue).0,
+        log: ResourceId(name.queue).0,
         first: name.first,
     }
 }

@@ -148,7 +148,7 @@ pub struct HelloReply {
     pub members: ::prost::alloc::vec::Vec<Member>,
     #[prost(uint32, tag = "4")]
     pub partitions: u32,
-    /// the node's configured address; empty in older versions
+    /// the node's configured address
     #[prost(string, tag = "5")]
     pub address: ::prost::alloc::string::String,
     /// the newest data format that the node supports
@@ -273,7 +273,7 @@ pub struct Notice {
     #[prost(string, tag = "2")]
     pub text: ::prost::alloc::string::String,
 }
-/// A member's settings for finalizing upgrades. Versions up to 0.3.0 report none.
+/// A member's settings for finalizing upgrades.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UpgradeReport {
     #[prost(bool, tag = "1")]
@@ -482,8 +482,10 @@ pub mod backup_request {
         Close(super::BackupClose),
     }
 }
+/// Version 0.4.0 sends this before a backup, and accepts an empty reply.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupWatermarks {}
+/// Version 0.4.0 needs `allows_gaps` to be true.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupOpen {
     #[prost(uint64, optional, tag = "1")]
@@ -505,7 +507,7 @@ pub struct BackupClose {
     #[prost(uint32, tag = "1")]
     pub session: u32,
 }
-#[derive(Clone, PartialEq, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupReply {
     /// the reason for a rejection; empty on success
     #[prost(string, tag = "1")]
@@ -518,10 +520,6 @@ pub struct BackupReply {
     pub rows: u64,
     #[prost(uint64, tag = "5")]
     pub blocks: u64,
-    #[prost(map = "uint32, uint64", tag = "6")]
-    pub acknowledged: ::std::collections::HashMap<u32, u64>,
-    #[prost(map = "uint32, uint64", tag = "7")]
-    pub applied: ::std::collections::HashMap<u32, u64>,
     #[prost(bytes = "bytes", tag = "8")]
     pub chunk: ::prost::bytes::Bytes,
 }

@@ -15,7 +15,7 @@ use levada_placement::{
 };
 use levada_types::{NodeId, PartitionId};
 
-use crate::{Route, Router};
+use crate::{PartitionRoute, Router};
 
 impl Router {
     /// Whether this node should have a replica of the partition; `None` if the catalog has no placement for it yet.
@@ -149,7 +149,7 @@ impl Router {
                 .filter_map(|partition| self.route(*partition));
             routes.filter(|route| route.is_healthy())
         };
-        let is_saturated = |route: &Route| {
+        let is_saturated = |route: &PartitionRoute| {
             route.writes.is_congested()
                 || self.loads().bytes_per_s(route.partition()) >= SATURATED_BYTES_PER_S
         };

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use levada_engine::Catalog;
 use levada_replica::{Group, RowChanges};
-use levada_types::{NodeId, PartitionId, QueueId};
+use levada_types::{NodeId, PartitionId, ResourceId};
 
 /// This node's replica of the catalog. It may be stale: see [`crate::Router::catch_up_catalog`].
 pub struct LocalCatalog {
@@ -43,13 +43,13 @@ impl LocalCatalog {
 
     /// Whether the queue, stream, table or topic with this ID is known to be deleted. Returns false for an ID that the
     /// local catalog has not seen yet.
-    pub fn is_deleted(&self, id: QueueId) -> bool {
+    pub fn is_deleted(&self, id: ResourceId) -> bool {
         self.read(|catalog| catalog.is_deleted(id))
     }
 
     /// Whether the ID was allocated after the last entry that the local catalog has applied, so that it cannot be
     /// resolved yet.
-    pub fn is_not_yet_known(&self, id: QueueId) -> bool {
+    pub fn is_not_yet_known(&self, id: ResourceId) -> bool {
         self.read(|catalog| catalog.next_queue_id() <= id.assigned())
     }
 

@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use levada_engine::proto::{BatchSlice, BatchedRecord, CompressedBatch, NewRecord, Record};
-use levada_types::LogId;
+use levada_types::ResourceId;
 use levada_types::limits::RECORDS_BYTES_MAX;
 use lz4_flex::block;
 
@@ -98,13 +98,13 @@ pub struct InvalidBatch(u64);
 #[derive(Default)]
 pub struct Decompressor {
     /// The shard and the position of the batch's last record.
-    batch: Option<(LogId, u64)>,
+    batch: Option<(ResourceId, u64)>,
     data: Bytes,
 }
 
 impl Decompressor {
     /// The position of the record that must be passed to [`Self::load`] before `record` can be restored, if any.
-    pub fn position_to_load(&self, log: LogId, record: &Record) -> Option<u64> {
+    pub fn position_to_load(&self, log: ResourceId, record: &Record) -> Option<u64> {
         let last = last_position(record, record.compressed?);
         (self.batch != Some((log, last))).then_some(last)
     }
@@ -113,7 +113,7 @@ impl Decompressor {
     ///
     /// # Errors
     /// The record's payload is not a valid batch.
-    pub fn load(&mut self, log: LogId, last: &Record) -> Result<(), InvalidBatch> {
+    pub fn load(&mut self, log: ResourceId, last: &Record) -> Result<(), InvalidBatch> {
         let data = decompress(&last.payload).ok_or(InvalidBatch(last.position))?;
         (self.batch, self.data) = (Some((log, last.position)), data.into());
         Ok(())
@@ -123,7 +123,7 @@ impl Decompressor {
     ///
     /// # Errors
     /// The loaded batch does not contain the record's data.
-    pub fn restore(&self, log: LogId, mut record: Record) -> Result<Record, InvalidBatch> {
+    pub fn restore(&self, log: ResourceId, mut record: Record) -> Result<Record, InvalidBatch> {
         let Some(slice) = record.compressed.take() else {
             return Ok(record);
         };
@@ -157,7 +157,7 @@ mod tests {
 
     use super::*;
 
-    const LOG: LogId = levada_types::QueueId(3);
+    const LOG: ResourceId = levada_types::ResourceId(3);
 
     fn new_record(data: Vec<u8>) -> NewRecord {
         NewRecord {
@@ -246,7 +246,7 @@ mod tests {
     #[test]
     fn batch_of_another_shard_is_never_used() {
         let record = stored(block::compress_prepend_size(b"secret").into(), 0, 6);
-        let (mut decompressor, other) = (Decompressor::default(), levada_types::QueueId(4));
+        let (mut decompressor, other) = (Decompressor::default(), levada_types::ResourceId(4));
         decompressor.load(LOG, &record).unwrap();
         assert_eq!(decompressor.position_to_load(LOG, &record), None);
         assert_eq!(decompressor.position_to_load(other, &record), Some(1));

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use levada_replica::Group;
-use levada_types::{LogId, PartitionId, QueueId, boxed};
+use levada_types::{PartitionId, ResourceId, boxed};
 
 use crate::route::PendingChanges;
 use crate::{RouteError, Router};
@@ -34,7 +34,7 @@ impl Router {
     }
 
     /// The IDs of all resources in this partition, according to either the catalog or the partition itself.
-    fn all_resource_ids(&self, group: &Group) -> BTreeSet<LogId> {
+    fn all_resource_ids(&self, group: &Group) -> BTreeSet<ResourceId> {
         let here = group.read(|partition| partition.resource_ids());
         let mut ids = self
             .catalog()
@@ -43,7 +43,7 @@ impl Router {
         ids
     }
 
-    async fn reconcile_resource(&self, group: &Group, id: LogId) -> bool {
+    async fn reconcile_resource(&self, group: &Group, id: ResourceId) -> bool {
         let current_version = group.read(|partition| partition.config_version_of(id));
         let correction = |catalog: &levada_engine::Catalog| {
             catalog.reconcile_command(id, group.id(), current_version)
@@ -61,7 +61,7 @@ impl Router {
     #[boxed]
     pub async fn configure_resource(
         &self,
-        id: QueueId,
+        id: ResourceId,
         partition: PartitionId,
     ) -> Result<(), RouteError> {
         let command = self.catalog().read(|catalog| catalog.configuration(id));

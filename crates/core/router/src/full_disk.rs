@@ -10,12 +10,12 @@ use bytes::Bytes;
 use levada_engine::{BlockRef, Location};
 use levada_replica::{SpaceLimit, block_id};
 use levada_rpc::RemoteError;
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use prost::Message as _;
 
 use crate::compaction::{compaction_budget_bytes, free_replaced_blocks, total_bytes};
 use crate::proto::{BlockCountsReply, BlockCountsRequest, FetchBlockRequest};
-use crate::{PeerRequest, Route, RouteError, Router, method};
+use crate::{PartitionRoute, PeerRequest, RouteError, Router, method};
 
 const PAUSED_REPLICA_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// The number of blocks whose record counts are requested from the leader at a time.
@@ -102,7 +102,7 @@ pub async fn recover_paused_replicas(router: Router) {
 /// Drops the blocks that the leader has dropped, and copies those that it has compacted.
 async fn trim_paused_replica(
     router: &Router,
-    route: &Route,
+    route: &PartitionRoute,
     written: &mut u64,
 ) -> Result<(), RouteError> {
     let (partition, records) = (route.partition(), router.records());
@@ -151,7 +151,7 @@ pub(crate) async fn handle_block_counts(
         .await?;
     let count = |name: &FetchBlockRequest| {
         let block = BlockRef {
-            queue: QueueId(name.queue),
+            queue: ResourceId(name.queue),
             first: name.first,
         };
         if group.read(|state| state.locate(block.queue, block.first))

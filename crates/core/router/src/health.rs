@@ -11,13 +11,13 @@ use tokio::sync::{Notify, watch};
 
 use crate::Router;
 use crate::leader_tracker::LeaderTracker;
-use crate::route::Route;
+use crate::route::PartitionRoute;
 
 /// Interval at which an unhealthy partition is rechecked. Polling is needed because nothing signals a change of voters.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Starts the task that updates `route.healthy`.
-pub fn watch_health(router: &Router, route: Arc<Route>) {
+pub fn watch_health(router: &Router, route: Arc<PartitionRoute>) {
     router.supervise(
         "partition-health",
         &(router.clone(), route),
@@ -25,7 +25,7 @@ pub fn watch_health(router: &Router, route: Arc<Route>) {
     );
 }
 
-async fn track_route_health((router, route): (Router, Arc<Route>)) {
+async fn track_route_health((router, route): (Router, Arc<PartitionRoute>)) {
     let is_alive = |leader| {
         router.is_healthy(leader) && router.has_majority(&router.voters_of(route.partition()))
     };

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use levada_engine::Arrival;
 use levada_replica::Group;
 use levada_rpc::RemoteError;
-use levada_types::{NodeId, PartitionId, QueueId};
+use levada_types::{NodeId, PartitionId, ResourceId};
 
 use crate::Router;
 
@@ -40,10 +40,10 @@ pub type ReplicaTask = Box<dyn Fn(Router, Arc<Group>) -> BoxFuture<'static, ()> 
 /// Receives events from this node's replicas. Its methods are called between log entries, so they must return quickly.
 pub trait Watcher: Send + Sync {
     /// Called when messages of a queue become available to receive in a partition that this node leads.
-    fn claimable(&self, _router: &Router, _queue: QueueId, _partition: PartitionId) {}
+    fn claimable(&self, _router: &Router, _queue: ResourceId, _partition: PartitionId) {}
 
     /// Called when messages of a queue reach the end of their retention period in a partition that this node leads.
-    fn expired(&self, _router: &Router, _queue: QueueId, _count: u64) {}
+    fn expired(&self, _router: &Router, _queue: ResourceId, _count: u64) {}
 
     /// Called when traced messages enter queues in a partition that this node leads.
     fn arrived(&self, _partition: PartitionId, _arrivals: &[Arrival]) {}

@@ -78,7 +78,7 @@ pub use reclaim::reclaim_space;
 pub use records::{BlockRead, FetchFailure, Records};
 pub use resolver::NO_RELEASE_CANARY;
 pub use resource_name::resource_name;
-pub use route::{PendingChanges, Route};
+pub use route::{PartitionRoute, PendingChanges};
 pub use router::{CatalogResult, REQUEST_TIMEOUT, Router, RouterComponents, unexpected_outcome};
 pub use supervisor::{Supervisor, TaskFailures};
 pub use transfers::run_transfers;

@@ -10,7 +10,7 @@ use levada_replica::{Group, Leadership, PendingEvents};
 use levada_types::{PartitionId, Timestamp};
 use tokio::time::Instant;
 
-use crate::route::Route;
+use crate::route::PartitionRoute;
 use crate::{CatalogChange, Router};
 
 /// Minimum time between two ticks (commands that apply expired timers) of one partition. Claims that expire within it
@@ -24,7 +24,11 @@ const SLEEP_MAX: Duration = Duration::from_secs(5);
 const ARRIVALS_GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// Handles the events of the local replica, for as long as the node has one.
-pub async fn handle_partition_events(router: Router, route: Arc<Route>, group: Arc<Group>) {
+pub async fn handle_partition_events(
+    router: Router,
+    route: Arc<PartitionRoute>,
+    group: Arc<Group>,
+) {
     let partition = group.id();
     let mut known = Leadership::default();
     let mut ticked = Instant::now();

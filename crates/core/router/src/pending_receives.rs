@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use levada_engine::EncodedCommand;
 use levada_engine::proto::{ReceiveOutcome, outcome};
-use levada_types::{PartitionId, QueueId};
+use levada_types::{PartitionId, ResourceId};
 use tokio::sync::oneshot;
 
 use crate::proposal_queue::AppliedCommand;
@@ -20,7 +20,7 @@ type Response = Result<AppliedCommand, RouteError>;
 
 /// A long poll's position in the order of polls that wait on one queue. Older polls are served first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct PollTicket(QueueId, u64);
+pub struct PollTicket(ResourceId, u64);
 
 /// The pending receives of one node: at most one for each waiting poll.
 #[derive(Default)]
@@ -50,7 +50,7 @@ pub struct PendingReceive<'a> {
 
 impl PendingReceives {
     /// Returns a new poll's position in line, which it uses for every receive that it offers.
-    pub fn issue_ticket(&self, queue: QueueId) -> PollTicket {
+    pub fn issue_ticket(&self, queue: ResourceId) -> PollTicket {
         PollTicket(queue, self.tickets.fetch_add(1, Ordering::Relaxed))
     }
 
@@ -85,7 +85,7 @@ impl PendingReceives {
     /// `claims_max` receives.
     pub(crate) fn take(
         &self,
-        queue: QueueId,
+        queue: ResourceId,
         partition: PartitionId,
         mut messages: usize,
         claims_max: usize,
@@ -152,7 +152,7 @@ mod tests {
 
     use super::*;
 
-    const QUEUE: QueueId = QueueId(7);
+    const QUEUE: ResourceId = ResourceId(7);
     const PARTITION: PartitionId = PartitionId(1);
 
     fn offer(claims: &PendingReceives, ticket: PollTicket) -> PendingReceive<'_> {
@@ -174,7 +174,7 @@ mod tests {
     fn take_returns_only_uncancelled_receives_of_the_queue_partition_up_to_limit() {
         let claims = PendingReceives::default();
         let polls = [QUEUE; 3].map(|queue| offer(&claims, claims.issue_ticket(queue)));
-        assert!(claims.take(QueueId(6), PARTITION, 100, 32).is_empty());
+        assert!(claims.take(ResourceId(6), PARTITION, 100, 32).is_empty());
         assert!(claims.take(QUEUE, PartitionId(2), 100, 32).is_empty());
         assert_eq!(claims.take(QUEUE, PARTITION, 100, 1).len(), 1);
         drop(polls);

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use levada_engine::proto::{Outcome, ReceiveOutcome, outcome};
 use levada_replica::{Group, ProposeError};
 use levada_rpc::{Class, PeerState};
-use levada_types::{NodeId, QueueId};
+use levada_types::{NodeId, ResourceId};
 use prost::Message as _;
 use tokio::time::Instant;
 
@@ -237,7 +237,7 @@ fn any_claimable(group: &Group, queues: &[u64]) -> bool {
         partition.next_due().is_some_and(|due| due <= now)
             || queues.iter().any(|q| {
                 partition
-                    .view_any_queue(QueueId(*q))
+                    .view_any_queue(ResourceId(*q))
                     .is_none_or(|view| view.claimable_now() || view.at_in_flight_limit)
             })
     })
@@ -266,7 +266,7 @@ async fn attach_records(group: &Arc<Group>, records: &Records, outcomes: &mut [O
             if is_stream_record && bytes >= ATTACHED_RECORD_BYTES_MAX {
                 continue;
             }
-            let log = QueueId(log);
+            let log = ResourceId(log);
             let record = match records.next_record(group, log, claimed.position).await {
                 Some(stored) => {
                     records

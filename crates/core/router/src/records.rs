@@ -12,7 +12,7 @@ use levada_engine::{BlockRef, Location, Partition};
 use levada_replica::{Blocking, BlockingTask, Group, block_id};
 use levada_rpc::{CallError, Class, PeerState};
 use levada_storage::blocks::{BlockError, BlockId, BlockRecords, BlockStore};
-use levada_types::{LogId, NodeId, QueueId, boxed};
+use levada_types::{NodeId, ResourceId, boxed};
 use prost::Message as _;
 
 use crate::compression::Decompressor;
@@ -59,7 +59,7 @@ pub struct FetchFailure {
 
 /// Whether a replica refers to a block.
 pub(crate) fn refers_to(state: &Partition, id: BlockId) -> bool {
-    let (queue, first) = (QueueId(id.log), id.first);
+    let (queue, first) = (ResourceId(id.log), id.first);
     state.locate(queue, first) == Some(Location::Block(BlockRef { queue, first }))
 }
 
@@ -67,7 +67,7 @@ impl Records {
     /// Reads one message's record; `None` if it was deleted or tiered, or no replica can read it now. A shard's
     /// record may still need a [`Decompressor`].
     #[boxed]
-    pub async fn record(&self, group: &Group, queue: QueueId, position: u64) -> Option<Record> {
+    pub async fn record(&self, group: &Group, queue: ResourceId, position: u64) -> Option<Record> {
         let location = group.read(|partition| partition.locate(queue, position))?;
         self.record_at(group, location, position).await
     }
@@ -77,7 +77,7 @@ impl Records {
     pub async fn next_record(
         &self,
         group: &Group,
-        queue: QueueId,
+        queue: ResourceId,
         position: u64,
     ) -> Option<Record> {
         let location = group.read(|partition| partition.locate(queue, position))?;
@@ -94,7 +94,7 @@ impl Records {
     pub(crate) async fn decompress(
         &self,
         group: &Group,
-        log: LogId,
+        log: ResourceId,
         record: Record,
         decompressor: &mut Decompressor,
     ) -> Option<Record> {

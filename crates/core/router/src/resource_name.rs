@@ -1,13 +1,13 @@
 //! Names a resource in reports for operators.
 
 use levada_engine::Catalog;
-use levada_types::LogId;
+use levada_types::ResourceId;
 
 /// The prefix of the names of the blob stores that back S3 buckets.
 const BUCKET_PREFIX: &str = ":s3:";
 
 /// The kind, account, region and name of the resource that owns a log.
-pub fn resource_name(id: LogId, catalog: &Catalog) -> String {
+pub fn resource_name(id: ResourceId, catalog: &Catalog) -> String {
     let queue = catalog.queue_or_delivery_queue(id);
     let (kind, account, region, name) = if let Some(row) = &queue {
         if row.subscription != 0 {

@@ -10,7 +10,7 @@ use levada_engine::proto::{
     ClaimResolution, Command, Outcome, Proposal, ReceiptRef, Resolution, Tick, command,
 };
 use levada_replica::Group;
-use levada_types::{NodeId, PartitionId, QueueId, boxed};
+use levada_types::{NodeId, PartitionId, ResourceId, boxed};
 use prost::Message as _;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
@@ -28,7 +28,7 @@ const TICK_TIMEOUT: Duration = Duration::from_secs(1);
 const RECENT_MESSAGE_AGE_MS: u64 = 2_000;
 
 /// This node's route to one partition.
-pub struct Route {
+pub struct PartitionRoute {
     pub(crate) tracker: Arc<LeaderTracker>,
     proposer: Arc<Proposer>,
     /// Cancels the tasks of the local replica, if there is one.
@@ -71,11 +71,11 @@ pub struct PendingChanges {
     /// The members or the replica placement have changed.
     pub members: bool,
     /// The IDs of the changed queues, shards, tables and topics. Ignored in a full reconciliation.
-    pub resource_ids: BTreeSet<QueueId>,
+    pub resource_ids: BTreeSet<ResourceId>,
 }
 
 impl ChangeTracker {
-    pub(crate) fn mark_resources(&self, ids: &BTreeSet<QueueId>) {
+    pub(crate) fn mark_resources(&self, ids: &BTreeSet<ResourceId>) {
         self.lock().resource_ids.extend(ids);
         self.notify.notify_one();
     }
@@ -100,7 +100,7 @@ impl ChangeTracker {
     }
 }
 
-impl Route {
+impl PartitionRoute {
     pub(crate) fn new(proposer: Arc<Proposer>, resolver: Resolver) -> Self {
         let tracker = proposer.tracker.clone();
         Self {
@@ -202,7 +202,7 @@ impl Route {
         timeout: Duration,
     ) -> Result<(Outcome, ClaimGuard), RouteError> {
         let permit = self
-            .should_batch_with_writes(QueueId(queue))
+            .should_batch_with_writes(ResourceId(queue))
             .then(|| self.shared_claims.try_acquire());
         let proposal_queue = match &permit {
             Some(Ok(_)) => &self.writes,
@@ -213,7 +213,7 @@ impl Route {
     }
 
     /// Ends the claims on messages that a worker received but did not deliver. Each claim may be resolved only once.
-    pub fn resolve(&self, queue: QueueId, receipts: Vec<ReceiptRef>, resolution: Resolution) {
+    pub fn resolve(&self, queue: ResourceId, receipts: Vec<ReceiptRef>, resolution: Resolution) {
         let claims = receipts.into_iter().map(|receipt| ClaimResolution {
             receipt: Some(receipt),
             resolution: resolution.into(),
@@ -228,7 +228,7 @@ impl Route {
 
     /// Whether a claim should share a log entry with sends and deletes. It should not if the queue has a backlog, whose
     /// disk reads would delay them, or on a single node, where a separate entry is faster than waiting for the batch.
-    fn should_batch_with_writes(&self, queue: QueueId) -> bool {
+    fn should_batch_with_writes(&self, queue: ResourceId) -> bool {
         let Some(group) = self
             .serving_group()
             .filter(|_| !self.proposer.is_single_node())

@@ -28,7 +28,7 @@ use crate::pending_receives::PendingReceives;
 use crate::proposer::Proposer;
 use crate::records::Records;
 use crate::resolver::Resolver;
-use crate::route::Route;
+use crate::route::PartitionRoute;
 use crate::waiters::Waiters;
 use crate::{ReplicaTask, RouteError, Supervisor};
 
@@ -79,7 +79,7 @@ pub(crate) struct Shared {
     pending_receives: Arc<PendingReceives>,
     catalog: LocalCatalog,
     /// The route to every partition, whether or not it has a local replica. Entries are never removed.
-    partitions: RwLock<BTreeMap<PartitionId, Arc<Route>>>,
+    partitions: RwLock<BTreeMap<PartitionId, Arc<PartitionRoute>>>,
     loads: Loads,
     dropped: DropCounters,
     /// The disk is nearly full, so sends are rejected.
@@ -191,12 +191,12 @@ impl Router {
 
     /// The route to a partition.
     #[inline]
-    pub fn route(&self, partition: PartitionId) -> Option<Arc<Route>> {
+    pub fn route(&self, partition: PartitionId) -> Option<Arc<PartitionRoute>> {
         self.all_routes().get(&partition).cloned()
     }
 
     /// The routes to all partitions, ordered by ID.
-    pub fn routes(&self) -> Vec<Arc<Route>> {
+    pub fn routes(&self) -> Vec<Arc<PartitionRoute>> {
         self.all_routes().values().cloned().collect()
     }
 
@@ -213,14 +213,14 @@ impl Router {
         self.all_routes().len()
     }
 
-    fn all_routes(&self) -> RwLockReadGuard<'_, BTreeMap<PartitionId, Arc<Route>>> {
+    fn all_routes(&self) -> RwLockReadGuard<'_, BTreeMap<PartitionId, Arc<PartitionRoute>>> {
         let partitions = &self.shared.partitions;
         partitions.read().unwrap_or_else(|e| e.into_inner())
     }
 
     /// Returns the route to a partition, creating it if necessary. A new route is attached to the local replica if one
     /// is open.
-    pub fn add_route(&self, partition: PartitionId) -> Arc<Route> {
+    pub fn add_route(&self, partition: PartitionId) -> Arc<PartitionRoute> {
         let proposer = Proposer {
             node: self.node(),
             tracker: Arc::new(LeaderTracker::new(
@@ -243,7 +243,7 @@ impl Router {
                 // Resources are assigned to owner nodes by hashing over the partitions, so a new partition can change
                 // any owner.
                 self.catalog().row_changes().request_rescan();
-                Arc::new(Route::new(proposer, resolver))
+                Arc::new(PartitionRoute::new(proposer, resolver))
             })
             .clone()
     }

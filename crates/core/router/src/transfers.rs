@@ -12,11 +12,11 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use levada_engine::Shipment;
-use levada_engine::proto::{Delivered, DropQueue, command, outcome};
+use levada_engine::proto::{Delivered, DropResource, command, outcome};
 use levada_replica::Group;
-use levada_types::{PartitionId, QueueId};
+use levada_types::{PartitionId, ResourceId};
 
-use crate::route::Route;
+use crate::route::PartitionRoute;
 use crate::{RouteError, Router};
 
 /// Maximum number of outbox items in one shipment (a batch for one destination partition).
@@ -33,7 +33,7 @@ const CONCURRENT_DESTINATIONS_MAX: usize = 32;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Sends a partition's outbox items whenever this node leads it, for as long as the node has a replica.
-pub async fn run_transfers(router: Router, route: Arc<Route>, group: Arc<Group>) {
+pub async fn run_transfers(router: Router, route: Arc<PartitionRoute>, group: Arc<Group>) {
     let mut in_flight = FuturesUnordered::new();
     let mut busy: BTreeSet<PartitionId> = BTreeSet::new();
     loop {
@@ -163,7 +163,7 @@ async fn send(router: &Router, destination: PartitionId, shipment: Shipment) -> 
     match router.write(destination, deliver).await {
         Ok((outcome, _)) => match outcome.kind {
             Some(outcome::Kind::Misconfigured(m)) => {
-                configure_queue(router, destination, QueueId(m.queue)).await
+                configure_queue(router, destination, ResourceId(m.queue)).await
             }
             Some(_) => SendResult::Arrived,
             None => SendResult::Failed,
@@ -193,14 +193,18 @@ async fn acknowledge(
 
 /// Configures a queue that the destination does not know. If the queue was deleted, drops it there, so that the
 /// destination skips the messages for it.
-async fn configure_queue(router: &Router, destination: PartitionId, queue: QueueId) -> SendResult {
+async fn configure_queue(
+    router: &Router,
+    destination: PartitionId,
+    queue: ResourceId,
+) -> SendResult {
     if router.catch_up_catalog().await.is_err() {
         return SendResult::Failed;
     }
     let result = match router.configure_resource(queue, destination).await {
         Err(RouteError::NoSuchQueue) => {
             tracing::warn!(partition = %destination, %queue, "dropping messages because their destination queue was deleted");
-            let drop = command::Kind::DropQueue(DropQueue { queue: queue.0 });
+            let drop = command::Kind::DropResource(DropResource { resource: queue.0 });
             router.write(destination, drop).await.map(|_| ())
         }
         result => result,

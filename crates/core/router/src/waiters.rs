@@ -6,13 +6,13 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use tokio::sync::Notify;
 
 #[derive(Default)]
 /// The long polls and listeners of this node.
 pub struct Waiters {
-    queues: Mutex<HashMap<QueueId, WaitList>>,
+    queues: Mutex<HashMap<ResourceId, WaitList>>,
 }
 
 #[derive(Default)]
@@ -28,7 +28,7 @@ struct WaitList {
 /// Dropping it unsubscribes.
 pub struct Listener<'a> {
     waiters: &'a Waiters,
-    queue: QueueId,
+    queue: ResourceId,
     /// Notified whenever messages become claimable.
     pub wake_ups: Arc<Notify>,
 }
@@ -36,7 +36,7 @@ pub struct Listener<'a> {
 /// A parked poll. Dropping it removes it from the wait list.
 pub struct ParkedPoll<'a> {
     waiters: &'a Waiters,
-    queue: QueueId,
+    queue: ResourceId,
     /// Notified when this poll should try to claim messages.
     pub notify: Arc<Notify>,
     /// Whether the poll is claiming messages. If it is dropped meanwhile, the next poll is woken for the rest.
@@ -45,7 +45,7 @@ pub struct ParkedPoll<'a> {
 
 impl Waiters {
     /// Parks a poll at the end of a queue's wait list.
-    pub fn park(&self, queue: QueueId) -> ParkedPoll<'_> {
+    pub fn park(&self, queue: ResourceId) -> ParkedPoll<'_> {
         let mut queues = self.lock();
         let parked = queues.entry(queue).or_default();
         parked.count += 1;
@@ -58,7 +58,7 @@ impl Waiters {
     }
 
     /// Subscribes to a queue's wake-ups without consuming those of the polls.
-    pub fn listen(&self, queue: QueueId) -> Listener<'_> {
+    pub fn listen(&self, queue: ResourceId) -> Listener<'_> {
         let mut queues = self.lock();
         let parked = queues.entry(queue).or_default();
         parked.listeners += 1;
@@ -70,7 +70,7 @@ impl Waiters {
     }
 
     /// Wakes up to one poll for each message, starting with the oldest poll.
-    pub fn wake(&self, queue: QueueId, messages: u32) {
+    pub fn wake(&self, queue: ResourceId, messages: u32) {
         let queues = self.lock();
         let Some(parked) = queues.get(&queue) else {
             return;
@@ -90,18 +90,18 @@ impl Waiters {
     }
 
     /// Wakes one poll if any besides the caller's is waiting, because the caller may have left messages unclaimed.
-    pub fn wake_another(&self, queue: QueueId) {
+    pub fn wake_another(&self, queue: ResourceId) {
         if let Some(parked) = self.lock().get(&queue).filter(|p| p.count > 1) {
             parked.notify.notify_one();
         }
     }
 
     /// Whether any poll is parked on the queue.
-    pub fn has_parked_polls(&self, queue: QueueId) -> bool {
+    pub fn has_parked_polls(&self, queue: ResourceId) -> bool {
         self.lock().get(&queue).is_some_and(|p| p.count > 0)
     }
 
-    fn unregister(&self, queue: QueueId, unregister: impl FnOnce(&mut WaitList)) {
+    fn unregister(&self, queue: ResourceId, unregister: impl FnOnce(&mut WaitList)) {
         let mut queues = self.lock();
         if let Some(parked) = queues.get_mut(&queue) {
             unregister(parked);
@@ -111,7 +111,7 @@ impl Waiters {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, HashMap<QueueId, WaitList>> {
+    fn lock(&self) -> MutexGuard<'_, HashMap<ResourceId, WaitList>> {
         self.queues.lock().unwrap_or_else(|e| e.into_inner())
     }
 }
@@ -142,7 +142,7 @@ mod tests {
     #[tokio::test]
     async fn wake_up_of_cancelled_poll_goes_to_next_poll() {
         let waiters = Waiters::default();
-        let queue = QueueId(1);
+        let queue = ResourceId(1);
         let (a, b) = (waiters.park(queue), waiters.park(queue));
         let mut first = Box::pin(a.notify.notified());
         let mut second = Box::pin(b.notify.notified());
@@ -158,7 +158,7 @@ mod tests {
     #[tokio::test]
     async fn listener_is_notified_without_consuming_a_poll_wake_up() {
         let waiters = Waiters::default();
-        let queue = QueueId(1);
+        let queue = ResourceId(1);
         let (poll, listener) = (waiters.park(queue), waiters.listen(queue));
         let mut woken = Box::pin(poll.notify.notified());
         let mut notified = Box::pin(listener.wake_ups.notified());
@@ -174,7 +174,7 @@ mod tests {
     #[test]
     fn poll_cancelled_while_claiming_wakes_next_poll() {
         let waiters = Waiters::default();
-        let queue = QueueId(1);
+        let queue = ResourceId(1);
         let (mut cancelled, next) = (waiters.park(queue), waiters.park(queue));
         let mut woken = Box::pin(next.notify.notified());
         assert!(!woken.as_mut().enable());

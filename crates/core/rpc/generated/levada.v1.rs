@@ -189,7 +189,7 @@ pub mod peer_client {
     /// with three Link streams on it, one per class. The class, the caller's node id and the cluster id
     /// travel in the request's metadata: `levada-class` (raft, request, bulk), `levada-node` and
     /// `levada-cluster` (decimal). The request and the response or error also carry a Greeting, in
-    /// `levada-greeting-bin`. Versions up to 0.3.0 neither send nor read it.
+    /// `levada-greeting-bin`. Versions up to 0.3.0 send none, and are rejected.
     #[derive(Debug, Clone)]
     pub struct PeerClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -322,7 +322,7 @@ pub mod peer_server {
     /// with three Link streams on it, one per class. The class, the caller's node id and the cluster id
     /// travel in the request's metadata: `levada-class` (raft, request, bulk), `levada-node` and
     /// `levada-cluster` (decimal). The request and the response or error also carry a Greeting, in
-    /// `levada-greeting-bin`. Versions up to 0.3.0 neither send nor read it.
+    /// `levada-greeting-bin`. Versions up to 0.3.0 send none, and are rejected.
     #[derive(Debug)]
     pub struct PeerServer<T> {
         inner: Arc<T>,

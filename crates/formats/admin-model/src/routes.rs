@@ -32,7 +32,7 @@ pub struct Usage {
     pub last_error: Option<LastError>,
     /// Failing routes come first. Lists of resources omit them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub routes: Vec<Route>,
+    pub routes: Vec<RouteSummary>,
     /// Further routes, which the caller may not list or which exceed the size of a response.
     pub unlisted: usize,
     /// Whether routes may be missing, because a service was unavailable or has more resources than it reports.
@@ -42,7 +42,7 @@ pub struct Usage {
 /// A pipe, rule, function or stream that is connected to the resource.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Route {
+pub struct RouteSummary {
     pub kind: Kind,
     pub name: String,
     pub arn: String,
@@ -77,7 +77,7 @@ pub enum Switch {
     Resume,
 }
 
-impl Route {
+impl RouteSummary {
     /// The type and name, as in `pipe orders`.
     pub fn label(&self) -> String {
         format!("{} {}", self.kind.noun(), self.name)
@@ -144,7 +144,7 @@ impl Usage {
 
     /// The routes that `switch` pauses or resumes, each with its request. A pipe that uses the resource twice appears
     /// once.
-    pub fn plan(&self, switch: Switch) -> Vec<(&Route, StateRequest)> {
+    pub fn plan(&self, switch: Switch) -> Vec<(&RouteSummary, StateRequest)> {
         let mut seen = std::collections::BTreeSet::new();
         self.routes
             .iter()
@@ -156,7 +156,7 @@ impl Usage {
 
     /// Messages for the user about the routes that `switch` cannot pause or resume.
     pub fn exceptions(&self, switch: Switch) -> Vec<String> {
-        let mut groups = std::collections::BTreeMap::<_, Vec<&Route>>::new();
+        let mut groups = std::collections::BTreeMap::<_, Vec<&RouteSummary>>::new();
         for route in &self.routes {
             if switch == Switch::Pause && !route.is_paused && route.request(switch).is_none() {
                 groups.entry(route.obstacle()).or_default().push(route);
@@ -184,10 +184,14 @@ impl Usage {
 }
 
 /// The names of the first few routes, and the number of the remaining ones.
-pub fn labels<'a>(routes: impl IntoIterator<Item = &'a Route>) -> String {
+pub fn labels<'a>(routes: impl IntoIterator<Item = &'a RouteSummary>) -> String {
     const NAMED_MAX: usize = 10;
     let mut routes = routes.into_iter();
-    let named: Vec<String> = routes.by_ref().take(NAMED_MAX).map(Route::label).collect();
+    let named: Vec<String> = routes
+        .by_ref()
+        .take(NAMED_MAX)
+        .map(RouteSummary::label)
+        .collect();
     match routes.count() {
         0 => named.join(", "),
         others => format!("{} and {others} more", named.join(", ")),

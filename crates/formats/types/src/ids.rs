@@ -26,14 +26,11 @@ id! {
     PartitionId(u32), "p"
 }
 id! {
-    /// A queue, numbered by the catalog in order of creation and never reused.
-    QueueId(u64), "q"
+    /// A queue, stream, shard, table or topic. The catalog assigns all from one counter, and never reuses one.
+    ResourceId(u64), "q"
 }
 
-/// The ID of a queue's or a shard's log. The catalog assigns the IDs of queues, shards and streams from one counter.
-pub type LogId = QueueId;
-
-impl QueueId {
+impl ResourceId {
     /// Marks the ID of an implicit queue. The catalog's counter never gets this far.
     const IMPLICIT: u64 = 1 << 62;
 
@@ -69,7 +66,7 @@ pub struct Receipt {
     /// The partition that holds the message.
     pub partition: PartitionId,
     /// The queue that holds the message.
-    pub queue: QueueId,
+    pub queue: ResourceId,
     /// The message's position in the queue's log within that partition.
     pub position: u64,
     /// The message's receive count at the time of this claim, starting at 1.

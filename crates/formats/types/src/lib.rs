@@ -27,7 +27,7 @@ pub use async_recursion::async_recursion as boxed;
 pub use attribute::{AttributeValue, Item};
 pub use backoff::Backoff;
 pub use hex::{from_hex, hex, write_hex};
-pub use ids::{LogId, NodeId, PartitionId, QueueId, Receipt};
+pub use ids::{NodeId, PartitionId, Receipt, ResourceId};
 pub use names::{AccountId, QueueArn, QueueName, Region, is_fifo_or_standard_name};
 pub use number::Number;
 pub use opaque::OpaqueArc;

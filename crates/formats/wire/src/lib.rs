@@ -1,6 +1,6 @@
 //! The AWS wire protocols.
 //!
-//! [`Route`] finds the service and action of a request among the [`Api`]s that it is given. The hand-tuned codecs of SQS, SNS, Kinesis
+//! [`ApiRoute`] finds the service and action of a request among the [`Api`]s that it is given. The hand-tuned codecs of SQS, SNS, Kinesis
 //! and DynamoDB are in those services, and are built from [`protocol`] and [`model`].
 //!
 //! This crate holds no state, and knows neither the engine nor sockets.
@@ -31,4 +31,4 @@ pub use api::{Api, BODY_BYTES_MAX};
 pub use error::{AwsError, Fault};
 pub use footprint::Decoded;
 pub use protocol::{Encoded, Protocol};
-pub use route::{ApiRequest, Route};
+pub use route::{ApiRequest, ApiRoute};

@@ -40,7 +40,7 @@ pub struct ApiRequest<'a> {
 
 /// Where a request goes. In the Query protocol this is a guess until [`Self::read`] has seen the body.
 #[derive(Clone, Copy, Debug)]
-pub struct Route {
+pub struct ApiRoute {
     /// The service.
     pub api: &'static Api,
     /// The protocol. It is always known, so that a client can parse any error.
@@ -49,7 +49,7 @@ pub struct Route {
     pub action: Option<usize>,
 }
 
-impl Route {
+impl ApiRoute {
     /// Routes a request by its head.
     pub fn from_head(apis: &[&'static Api], head: &Parts) -> Self {
         if s3::is_request(head)

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use levada_admin_model::common::Origin;
 use levada_broker::{Broker, PartitionStats, QueuePartition, RouteError};
-use levada_types::{AccountId, QueueId, Region};
+use levada_types::{AccountId, Region, ResourceId};
 use levada_wire::AwsError;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -343,10 +343,10 @@ impl Request {
 }
 
 /// The message counts of each queue's partitions.
-pub type CountsByQueue = BTreeMap<QueueId, Vec<QueuePartition>>;
+pub type CountsByQueue = BTreeMap<ResourceId, Vec<QueuePartition>>;
 
 /// Sums the message counts of a queue's partitions. `None` if one of them did not report its counts.
-pub fn total_counts(queue: QueueId, counts: &CountsByQueue) -> Option<PartitionStats> {
+pub fn total_counts(queue: ResourceId, counts: &CountsByQueue) -> Option<PartitionStats> {
     let mut sum = PartitionStats::default();
     for queue_partition in counts.get(&queue)? {
         let queue_partition = queue_partition.stats?;

@@ -8,7 +8,7 @@ use levada_wire::iam::IamErrorKind;
 use levada_wire::kinesis::KinesisError;
 use levada_wire::sns::SnsError;
 use levada_wire::sqs::SqsError;
-use levada_wire::{AwsError, Encoded, Route};
+use levada_wire::{ApiRoute, AwsError, Encoded};
 use tracing::{debug, error};
 
 use levada_wire::message::UuidText;
@@ -101,7 +101,7 @@ impl Failure {
     }
 
     /// Encodes the error response, and returns the error for metrics and the audit log.
-    pub fn encode(self, route: &Route, request_id: &UuidText) -> (Encoded, AwsError) {
+    pub fn encode(self, route: &ApiRoute, request_id: &UuidText) -> (Encoded, AwsError) {
         if let Self::DynamoDb(error) = self {
             return (error.encode(), (*error).into());
         }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use levada_broker::Broker;
 use levada_identity::{AuthMode, Identity};
 use levada_outbound::Transports;
-use levada_wire::{Api, AwsError, Encoded, Route};
+use levada_wire::{Api, ApiRoute, AwsError, Encoded};
 use tokio::sync::watch;
 
 use crate::admin::AdminOperation;
@@ -240,7 +240,7 @@ impl Host {
     ) -> Result<Encoded, Failure> {
         let apis: Vec<_> = self.services().map(|service| service.api()).collect();
         let (head, body) = request.into_parts();
-        let mut route = Route::from_head(&apis, &head);
+        let mut route = ApiRoute::from_head(&apis, &head);
         let request = route.read(&apis, &head, &body)?;
         let (request_id, budget) = (
             random::uuid().text(),

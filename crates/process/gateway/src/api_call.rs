@@ -18,7 +18,7 @@ use levada_host::{Caller, Context, Failure, Response, Service, random};
 use levada_types::AccountId;
 use levada_wire::message::UuidText;
 use levada_wire::sigv4::{self, Signature};
-use levada_wire::{AwsError, Encoded, Fault, Route};
+use levada_wire::{ApiRoute, AwsError, Encoded, Fault};
 use tracing::error;
 
 use crate::audit::Pending;
@@ -186,7 +186,7 @@ pub(crate) async fn for_console(
 /// A call in flight.
 struct Call<'a> {
     gateway: &'a Gateway,
-    route: Route,
+    route: ApiRoute,
     id: UuidText,
     budget: RequestBudget<'a>,
     started: Instant,
@@ -201,7 +201,7 @@ impl<'a> Call<'a> {
     fn new(gateway: &'a Gateway, head: &Parts, budget: RequestBudget<'a>) -> Self {
         Self {
             gateway,
-            route: Route::from_head(&gateway.apis, head),
+            route: ApiRoute::from_head(&gateway.apis, head),
             id: random::uuid().text(),
             budget,
             started: Instant::now(),

@@ -24,7 +24,7 @@ use levada_host::{Caller, random};
 use levada_types::clock;
 use levada_wire::message::UuidText;
 use levada_wire::sigv4::Signature;
-use levada_wire::{AwsError, Route};
+use levada_wire::{ApiRoute, AwsError};
 use serde_json::json;
 use tokio::sync::mpsc;
 use tracing::{error, info};
@@ -175,7 +175,7 @@ impl Audit {
     /// its signature, if parsed. With `is_manual`, as for the console, every call except a read counts as a change.
     pub(crate) fn start_record(
         self: &Arc<Self>,
-        route: &Route,
+        route: &ApiRoute,
         (head, body): (&Parts, &[u8]),
         claimed: Option<&Caller>,
         signature: Option<&Signature>,

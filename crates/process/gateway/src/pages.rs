@@ -4,8 +4,8 @@ use http::StatusCode;
 use http::request::Parts;
 use levada_host::web::is_read_only;
 use levada_identity::{AuthMode, Identity};
+use levada_wire::ApiRoute;
 use levada_wire::AwsError;
-use levada_wire::Route;
 
 use crate::admin_access;
 use crate::connection::ConnectionInfo;
@@ -111,6 +111,7 @@ fn rejection_response(gateway: &Gateway, head: &Parts, why: String) -> HttpRespo
     }
     let request_id = random::uuid().text();
     let error = AwsError::access_denied(why);
-    let encoded = Route::from_head(&gateway.apis, head).encode_error(&error, request_id.as_str());
+    let encoded =
+        ApiRoute::from_head(&gateway.apis, head).encode_error(&error, request_id.as_str());
     response::encoded(encoded, &request_id)
 }

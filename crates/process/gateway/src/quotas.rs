@@ -6,7 +6,7 @@ use levada_host::quotas::Quota;
 use levada_host::{Caller, Host};
 use levada_identity::AuthMode;
 use levada_types::AccountId;
-use levada_wire::{AwsError, Route};
+use levada_wire::{ApiRoute, AwsError};
 
 use crate::connection::Connection;
 
@@ -26,7 +26,7 @@ const ACKNOWLEDGEMENT_BYTES_MAX: usize = 64 * 1024;
 pub(crate) fn admit(
     host: &Host,
     connection: &Connection,
-    route: &Route,
+    route: &ApiRoute,
     caller: &Caller,
     body_bytes: usize,
 ) -> Result<Option<AccountId>, AwsError> {

@@ -12,7 +12,7 @@ use levada_host::admin::{
 };
 use levada_host::consumers::Lag;
 use levada_host::delivery::INVOCATION;
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use levada_worker::LagMeter;
 use serde_json::{Value, json};
 
@@ -274,7 +274,7 @@ async fn backlog(host: &Host, mapping: &Mapping) -> Result<(u64, Option<u64>), R
     let broker = host.broker();
     if mapping.source == SourceKind::Queue {
         let queue = broker
-            .queue(QueueId(mapping.source_id))
+            .queue(ResourceId(mapping.source_id))
             .ok_or(RouteError::NoSuchQueue)?;
         return Ok((broker.counts(&queue).await?.ready, None));
     }

@@ -4,7 +4,7 @@ use levada_host::Host;
 use levada_host::auth::resource::{Arn, Resource};
 use levada_host::delivery::{Grant, Grantee, Route, Sender, Source, TargetInfo};
 use levada_identity::AuthMode;
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use levada_wire::kinesis::ConsumerArn;
 
 use crate::destination::SENDER;
@@ -47,7 +47,7 @@ pub(super) fn authorize_source(
             .map_err(|error| format!("{error} Polling resumes when the key is usable."))
     };
     if mapping.source == SourceKind::Queue {
-        let Some(queue) = broker.queue(QueueId(mapping.source_id)) else {
+        let Some(queue) = broker.queue(ResourceId(mapping.source_id)) else {
             return Ok(());
         };
         let source = TargetInfo::of_queue(&queue);

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use levada_broker::{Broker, Outgoing, Queue, Topic};
 use levada_host::quotas::{QuotaExceeded, Reservation};
 use levada_host::{Caller, Host};
-use levada_types::{AccountId, QueueId};
+use levada_types::{AccountId, ResourceId};
 use levada_wire::AwsError;
 
 /// The quota that a publish reserves for its message copies. It is released on drop.
@@ -99,7 +99,7 @@ fn divert_copies(
         if to.queue.subscription.is_none()
             && is_blocked(&to.queue)
             && broker.can_defer_delivery(topic)
-            && let Some(queue) = broker.queue(QueueId::implicit(to.subscription))
+            && let Some(queue) = broker.queue(ResourceId::implicit(to.subscription))
         {
             to.queue = queue;
             held += 1;

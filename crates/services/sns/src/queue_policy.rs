@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError};
 use levada_broker::{Queue, Topic};
 use levada_host::auth::access::Access;
 use levada_host::delivery::{DeliveryError, Sender, TargetInfo};
-use levada_types::QueueId;
+use levada_types::ResourceId;
 
 pub(crate) const SENDER: Sender = Sender {
     accepts_owner_grant: true,
@@ -39,7 +39,7 @@ pub(crate) struct VerdictCache(Mutex<Option<CachedVerdict>>);
 
 #[derive(Clone, Copy, Debug)]
 struct CachedVerdict {
-    queue: QueueId,
+    queue: ResourceId,
     version: u64,
     allows: bool,
     depends_on_time: bool,
@@ -190,7 +190,7 @@ mod tests {
         assert!(!cache.may_send(&access(), &theirs, &queue(2, None), NOW_MS));
         assert!(cache.may_send(&access(), &theirs, &queue(3, Some(&open)), NOW_MS));
         let of_that_name = Queue {
-            id: QueueId(2),
+            id: ResourceId(2),
             ..queue(3, None)
         };
         assert!(!cache.may_send(&access(), &theirs, &of_that_name, NOW_MS));

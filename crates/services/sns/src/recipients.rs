@@ -9,7 +9,7 @@ use levada_engine::Subscription;
 use levada_host::Host;
 use levada_host::delivery::{DeliveryError, ErrorKind, Route};
 use levada_types::limits::MESSAGE_ATTRIBUTES_MAX;
-use levada_types::{AccountId, QueueArn, QueueId, QueueName, Region};
+use levada_types::{AccountId, QueueArn, QueueName, Region, ResourceId};
 use levada_wire::message::StoredMessage;
 
 use crate::codec::{PlatformEndpointArn, SubscriptionAttributes, SubscriptionProtocol};
@@ -29,7 +29,7 @@ enum Target {
     /// A user's queue.
     Queue(QueueKey),
     /// The subscription's delivery queue, from which messages are pushed.
-    Pushed(QueueId),
+    Pushed(ResourceId),
 }
 
 /// The parsed subscription data that publishing needs.
@@ -56,7 +56,7 @@ impl Recipient {
         let queue = || row.endpoint.parse().ok().map(key_of).map(Target::Queue);
         let target = match protocol {
             Some(SubscriptionProtocol::Sqs) => queue(),
-            Some(_) if row.queue != 0 => Some(Target::Pushed(QueueId(row.queue))),
+            Some(_) if row.queue != 0 => Some(Target::Pushed(ResourceId(row.queue))),
             _ => None,
         };
         let is_application = protocol == Some(SubscriptionProtocol::Application);

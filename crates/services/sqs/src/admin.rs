@@ -18,7 +18,7 @@ use levada_host::admin::{
     AdminCall, AdminOperation, AdminResult, CountsByQueue, PAGE, Request, Scope, Target, ViewError,
     total_counts,
 };
-use levada_types::{PartitionId, QueueId};
+use levada_types::{PartitionId, ResourceId};
 use serde_json::{Value, json};
 
 use crate::actions::{RECEIVE_KEY_OPERATIONS, check_key};
@@ -222,7 +222,7 @@ async fn collect_stats(
         .map(|queue| broker.dead_letters_of(queue))
         .collect();
     let targets = found.iter().flatten().filter_map(|d| d.queue.clone());
-    let all: BTreeMap<QueueId, Arc<Queue>> = queues
+    let all: BTreeMap<ResourceId, Arc<Queue>> = queues
         .iter()
         .cloned()
         .chain(targets.filter(|target| call.may_list(&target.arn)))
@@ -307,7 +307,7 @@ mod tests {
             failure: None,
         };
         let partitions = (1..).zip(of).map(queue_partition).collect();
-        BTreeMap::from([(QueueId(1), partitions)])
+        BTreeMap::from([(ResourceId(1), partitions)])
     }
 
     #[test]
@@ -316,11 +316,11 @@ mod tests {
             Some(partition_stats(3, Some(70))),
             Some(partition_stats(0, None)),
         ]);
-        let sum = total_counts(QueueId(1), &all).unwrap();
+        let sum = total_counts(ResourceId(1), &all).unwrap();
         assert_eq!((sum.counts.ready, sum.counts.in_flight), (3, 2));
         assert_eq!((sum.accepted, sum.oldest_age_ms), (20, Some(70)));
         let some = queue_stats(&[Some(partition_stats(3, Some(70))), None]);
-        assert_eq!(total_counts(QueueId(1), &some), None);
+        assert_eq!(total_counts(ResourceId(1), &some), None);
         assert_eq!(counts(None).waiting, None);
     }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use levada_engine::Catalog;
 use levada_engine::proto::{QueueRow, StreamRow};
 use levada_replica::{RowKey, RowWatch};
-use levada_types::{QueueId, boxed};
+use levada_types::{ResourceId, boxed};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::time::{Instant, sleep_until, timeout_at};
@@ -114,7 +114,7 @@ impl Broker {
     pub fn row_version(&self, key: &RowKey) -> Option<u64> {
         self.router.catalog().read(|catalog| match key {
             RowKey::Value(kind, name) => catalog.value(kind, name).map(|value| value.version),
-            RowKey::Id(id) => (catalog.queue(QueueId(*id)).map(|row| row.version))
+            RowKey::Id(id) => (catalog.queue(ResourceId(*id)).map(|row| row.version))
                 .or_else(|| catalog.stream(*id).map(|row| row.version))
                 .or_else(|| catalog.table(*id).map(|row| row.version)),
         })
@@ -161,7 +161,7 @@ impl Broker {
                 CatalogChanges::All => catalog.queues().filter_map(id).collect(),
                 CatalogChanges::Rows(keys) => keys
                     .iter()
-                    .filter_map(|key| id(catalog.queue(QueueId(key.id()?))?))
+                    .filter_map(|key| id(catalog.queue(ResourceId(key.id()?))?))
                     .collect(),
             }
         })

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 use levada_engine::partition_of_group;
 use levada_engine::proto::{QueueRow, Record};
 use levada_types::{
-    AccountId, PartitionId, QueueArn, QueueId, QueueName, Receipt, Region, Timestamp,
+    AccountId, PartitionId, QueueArn, QueueName, Receipt, Region, ResourceId, Timestamp,
 };
 
 /// An immutable snapshot of a queue's definition.
 #[derive(Clone, Debug)]
 pub struct Queue {
     /// The ID, which is never reused.
-    pub id: QueueId,
+    pub id: ResourceId,
     /// Increases with every change of the attributes.
     pub version: u64,
     /// The owning account.
@@ -69,7 +69,7 @@ impl Queue {
             name: row.name.parse().ok()?,
         };
         Some(Self {
-            id: QueueId(row.queue),
+            id: ResourceId(row.queue),
             version: row.version,
             arn: arn.to_string().into(),
             account: arn.account,
@@ -90,7 +90,7 @@ impl Queue {
 /// The partitions in which a receive may find messages, with the ID and version of their queue.
 #[derive(Clone, Debug)]
 pub(crate) struct PartitionSet {
-    pub(crate) id: QueueId,
+    pub(crate) id: ResourceId,
     pub(crate) version: u64,
     pub(crate) partitions: Vec<PartitionId>,
 }

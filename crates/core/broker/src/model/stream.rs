@@ -1,7 +1,7 @@
 //! A stream and its shards, parsed from the catalog row.
 
 use levada_engine::proto::{ShardRow, StreamRow};
-use levada_types::{AccountId, QueueId, Region, Timestamp};
+use levada_types::{AccountId, Region, ResourceId, Timestamp};
 
 /// An immutable snapshot of a stream's definition.
 #[derive(Clone, Debug)]
@@ -81,6 +81,6 @@ pub fn decode_hash_key(bytes: &[u8]) -> u128 {
 }
 
 /// The ID of a shard's log in the engine.
-pub(crate) fn log_id(shard: &ShardRow) -> QueueId {
-    QueueId(shard.log)
+pub(crate) fn log_id(shard: &ShardRow) -> ResourceId {
+    ResourceId(shard.log)
 }

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use levada_router::method::{self, malformed, not_leader};
 use levada_router::{PeerRequest, RouteError, Router, proto};
 use levada_rpc::{Class, RemoteError};
-use levada_types::{PartitionId, QueueId};
+use levada_types::{PartitionId, ResourceId};
 use prost::Message as _;
 
 use crate::broker::Broker;
@@ -17,7 +17,7 @@ impl Broker {
     /// respond.
     pub(crate) async fn partition_counts(
         &self,
-        queue: QueueId,
+        queue: ResourceId,
         partition: PartitionId,
     ) -> Result<QueueCounts, RouteError> {
         let route = self
@@ -54,7 +54,7 @@ impl Broker {
 
 /// The message counts of a queue partition from the local replica. A leader first applies expired timers, such as
 /// message delays.
-async fn local_counts(router: &Router, queue: QueueId, partition: PartitionId) -> QueueCounts {
+async fn local_counts(router: &Router, queue: ResourceId, partition: PartitionId) -> QueueCounts {
     let Some(route) = router.route(partition) else {
         return QueueCounts::default();
     };
@@ -92,7 +92,7 @@ pub(super) async fn handle_request(
     if leads.is_none() {
         return Err(not_leader());
     }
-    let counts = local_counts(router, QueueId(request.queue), partition).await;
+    let counts = local_counts(router, ResourceId(request.queue), partition).await;
     let reply = proto::CountsReply {
         ready: counts.ready,
         in_flight: counts.in_flight,

@@ -3,7 +3,7 @@
 
 use levada_engine::proto::{ReceiveOutcome, Record, Resolution};
 use levada_router::ClaimGuard;
-use levada_types::{PartitionId, QueueId, Receipt, Timestamp};
+use levada_types::{PartitionId, Receipt, ResourceId, Timestamp};
 
 use crate::model::{Received, ReceivedMessage};
 
@@ -50,7 +50,7 @@ impl GuardedReceive {
             Some(ReceivedMessage {
                 receipt: Receipt {
                     partition,
-                    queue: QueueId(queue),
+                    queue: ResourceId(queue),
                     position: claimed.position,
                     generation,
                 },

@@ -10,7 +10,7 @@ use levada_engine::proto::{
     catalog_outcome, command, outcome,
 };
 use levada_router::{CatalogResult, RouteError, unexpected_outcome};
-use levada_types::{AccountId, PartitionId, QueueId, QueueName, Region, boxed};
+use levada_types::{AccountId, PartitionId, QueueName, Region, ResourceId, boxed};
 
 use super::messages::{LatestQueue, Source};
 use crate::broker::Broker;
@@ -43,7 +43,7 @@ impl Broker {
     }
 
     /// Finds a queue by ID in the local catalog.
-    pub fn queue(&self, id: QueueId) -> Option<Arc<Queue>> {
+    pub fn queue(&self, id: ResourceId) -> Option<Arc<Queue>> {
         self.state.queues.queue_by_id(self.router.catalog(), id)
     }
 
@@ -74,7 +74,7 @@ impl Broker {
     /// Lists up to `max` queues whose redrive policy names `target` and whose names follow `after`, ordered by name.
     pub fn dead_letter_sources(
         &self,
-        target: QueueId,
+        target: ResourceId,
         after: Option<&str>,
         max: usize,
     ) -> Vec<Arc<Queue>> {
@@ -216,7 +216,7 @@ impl Broker {
     /// Starts a message move task (`StartMessageMoveTask`). The command's `to_move` field is overwritten.
     #[boxed]
     pub async fn start_move_task(&self, mut command: StartMoveTask) -> CatalogResult<MoveTaskRow> {
-        if let Some(source) = self.queue(QueueId(command.source)) {
+        if let Some(source) = self.queue(ResourceId(command.source)) {
             command.to_move = self.counts(&source).await?.ready;
         }
         self.change_move_task(catalog::Kind::StartMoveTask(command))
@@ -236,7 +236,7 @@ impl Broker {
     }
 
     /// The newest move tasks of a source queue, newest first.
-    pub fn move_tasks(&self, source: QueueId, max: usize) -> Vec<MoveTaskRow> {
+    pub fn move_tasks(&self, source: ResourceId, max: usize) -> Vec<MoveTaskRow> {
         self.router.catalog().read(|catalog| {
             let found = catalog.move_tasks(source).into_iter().take(max);
             found.cloned().collect()
@@ -287,7 +287,7 @@ impl Broker {
     /// Configures a queue in a partition that lacks it or has an older version of it.
     pub(crate) async fn reconfigure_queue(
         &self,
-        queue: QueueId,
+        queue: ResourceId,
         partition: PartitionId,
     ) -> Result<(), RouteError> {
         if self.queue(queue).is_none() {

@@ -14,8 +14,8 @@ use levada_engine::proto::{
     VisibilityResult, command, outcome,
 };
 use levada_engine::{EncodedCommand, QueueView};
-use levada_router::{ClaimGuard, REQUEST_TIMEOUT, Route, RouteError};
-use levada_types::{PartitionId, QueueId, Receipt, boxed};
+use levada_router::{ClaimGuard, PartitionRoute, REQUEST_TIMEOUT, RouteError};
+use levada_types::{PartitionId, Receipt, ResourceId, boxed};
 
 use super::guarded_receive::GuardedReceive;
 use crate::broker::Broker;
@@ -118,7 +118,7 @@ impl Broker {
         }
     }
 
-    fn is_local_leader(&self, route: &Route) -> bool {
+    fn is_local_leader(&self, route: &PartitionRoute) -> bool {
         route.leader() == Some(self.router.node())
     }
 
@@ -236,8 +236,8 @@ impl Broker {
     pub(super) async fn claim_from(
         &self,
         source: &dyn Source,
-        (queue, version): (QueueId, u64),
-        route: Arc<Route>,
+        (queue, version): (ResourceId, u64),
+        route: Arc<PartitionRoute>,
         options: &ReceiveOptions,
     ) -> Result<PartitionClaims, RouteError> {
         let command = claim_command(queue, version, options);
@@ -263,7 +263,7 @@ impl Broker {
     }
 
     /// Whether a partition may have a claimable message of the queue. Returns true if there is no local replica.
-    pub(super) fn may_have_claimable(&self, queue: QueueId, partition: PartitionId) -> bool {
+    pub(super) fn may_have_claimable(&self, queue: ResourceId, partition: PartitionId) -> bool {
         let Some(route) = self.router.route(partition) else {
             return false;
         };
@@ -359,17 +359,17 @@ impl Broker {
 
     /// Returns messages that a worker received but never delivered, without counting the receive. Each receipt may be
     /// released only once. The release is retried in the background.
-    pub fn release(&self, queue: QueueId, receipts: &[Receipt]) {
+    pub fn release(&self, queue: ResourceId, receipts: &[Receipt]) {
         self.resolve(queue, receipts, Resolution::Release);
     }
 
     /// Reverts the increase of the messages' receive counts. Unlike with [`Self::release`], the messages stay invisible
     /// until their visibility timeout expires.
-    pub fn uncount(&self, queue: QueueId, receipts: &[Receipt]) {
+    pub fn uncount(&self, queue: ResourceId, receipts: &[Receipt]) {
         self.resolve(queue, receipts, Resolution::Uncount);
     }
 
-    fn resolve(&self, queue: QueueId, receipts: &[Receipt], resolution: Resolution) {
+    fn resolve(&self, queue: ResourceId, receipts: &[Receipt], resolution: Resolution) {
         for (partition, receipts) in by_partition(receipts.iter().map(|r| (r.partition, r))) {
             if let Some(route) = self.router.route(partition) {
                 let receipts = receipts.iter().map(|(_, r)| receipt_ref(r)).collect();
@@ -420,7 +420,7 @@ impl Broker {
 }
 
 pub(super) fn claim_command(
-    queue: QueueId,
+    queue: ResourceId,
     version: u64,
     options: &ReceiveOptions,
 ) -> EncodedCommand {
@@ -456,7 +456,7 @@ pub(super) async fn next_late_claim(
 }
 
 /// Resolves when the partition has had no healthy leader for [`RECEIVE_FAILOVER_DELAY`].
-async fn leader_is_lost(route: &Route) {
+async fn leader_is_lost(route: &PartitionRoute) {
     let mut healthy = route.health();
     loop {
         if healthy.wait_for(|healthy| !healthy).await.is_err() {

@@ -9,7 +9,7 @@ use levada_engine::proto::{
     Move, MoveOut, MoveTaskRow, MoveTaskStatus, UpdateMoveTask, catalog, command, outcome,
 };
 use levada_replica::Group;
-use levada_types::{PartitionId, QueueId, RateLimiter};
+use levada_types::{PartitionId, RateLimiter, ResourceId};
 use tokio::time::Instant;
 
 use crate::broker::Broker;
@@ -56,7 +56,7 @@ fn local_tasks(broker: &Broker, partition: PartitionId) -> Vec<MoveTaskRow> {
         let here = |task: &&&MoveTaskRow| {
             !task.finished_partitions.contains(&partition.0)
                 && catalog
-                    .queue(QueueId(task.source))
+                    .queue(ResourceId(task.source))
                     .is_none_or(|row| row.partitions.contains(&partition.0))
         };
         catalog
@@ -135,7 +135,7 @@ enum BatchOutcome {
 
 fn source_partition_count(broker: &Broker, task: &MoveTaskRow) -> usize {
     broker
-        .queue(QueueId(task.source))
+        .queue(ResourceId(task.source))
         .map_or(1, |queue| queue.partitions.len().max(1))
 }
 
@@ -145,7 +145,7 @@ async fn move_batch(
     task: &MoveTaskRow,
     max: usize,
 ) -> BatchOutcome {
-    let source = QueueId(task.source);
+    let source = ResourceId(task.source);
     let waiting = group.read(|p| p.outbox_item_count());
     if waiting >= OUTBOX_ITEMS_MAX {
         return BatchOutcome::Wait;
@@ -167,8 +167,8 @@ async fn move_batch(
         let to = match (task.destination, record.dead_letter_source) {
             // The message was sent directly to the dead-letter queue, so it has no source to return to.
             (0, 0) => return BatchOutcome::Failed("CouldNotDetermineMessageSource".into()),
-            (0, source) => QueueId(source),
-            (destination, _) => QueueId(destination),
+            (0, source) => ResourceId(source),
+            (destination, _) => ResourceId(destination),
         };
         let Some(queue) = broker.queue(to) else {
             return BatchOutcome::Failed("AWS.SimpleQueueService.NonExistentQueue".into());

@@ -11,7 +11,7 @@ use levada_engine::proto::Record;
 use levada_router::method::{self, malformed};
 use levada_router::{PeerRequest, RouteError, Router, proto};
 use levada_rpc::RemoteError;
-use levada_types::{NodeId, PartitionId, QueueId, Timestamp, boxed};
+use levada_types::{NodeId, PartitionId, ResourceId, Timestamp, boxed};
 use prost::Message as _;
 
 use crate::broker::Broker;
@@ -127,7 +127,7 @@ impl Broker {
     pub async fn queue_stats(
         &self,
         queues: &[Arc<Queue>],
-    ) -> BTreeMap<QueueId, Vec<QueuePartition>> {
+    ) -> BTreeMap<ResourceId, Vec<QueuePartition>> {
         let mut by_partition: BTreeMap<PartitionId, Vec<u64>> = BTreeMap::new();
         for queue in queues {
             for partition in &queue.partitions {
@@ -144,7 +144,7 @@ impl Broker {
                     .await;
                 (partition, request.queues, reply.ok())
             });
-        let mut found: BTreeMap<QueueId, Vec<QueuePartition>> = BTreeMap::new();
+        let mut found: BTreeMap<ResourceId, Vec<QueuePartition>> = BTreeMap::new();
         for (partition, queues, reply) in futures::future::join_all(requests).await {
             let leader = self
                 .router
@@ -153,7 +153,7 @@ impl Broker {
             for (index, queue) in queues.into_iter().enumerate() {
                 let stats = reply.as_ref().and_then(|reply| reply.partitions.get(index));
                 found
-                    .entry(QueueId(queue))
+                    .entry(ResourceId(queue))
                     .or_default()
                     .push(QueuePartition {
                         partition,
@@ -406,8 +406,8 @@ pub(super) async fn handle_stats(
     let now = group.now();
     let stats = request.queues.iter().map(|queue| {
         // The lock is taken per queue, so that it is never held for long. A queue that is not configured yet is empty.
-        let view = group.read(|p| p.view_any_queue(QueueId(*queue)));
-        let failure = state.failures.get(QueueId(*queue), partition);
+        let view = group.read(|p| p.view_any_queue(ResourceId(*queue)));
+        let failure = state.failures.get(ResourceId(*queue), partition);
         view.map_or_else(proto::QueuePartitionStats::default, |view| {
             proto::QueuePartitionStats {
                 ready: view.counts.ready,
@@ -436,7 +436,7 @@ pub(super) async fn handle_peek(
     if let Some(route) = router.route(partition) {
         route.tick_if_due(&group).await;
     }
-    let queue = QueueId(request.queue);
+    let queue = ResourceId(request.queue);
     let max = SCAN_MESSAGES_MAX.min(request.messages_max as usize);
     let bytes_max = usize::try_from(request.bytes_max).unwrap_or(usize::MAX);
     let selection = Selection::try_from(request.selection).map_err(malformed)?;

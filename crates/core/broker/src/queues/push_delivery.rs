@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::future::BoxFuture;
 use levada_engine::proto::{Move, MoveOut, command, outcome};
 use levada_router::RouteError;
-use levada_types::{PartitionId, QueueId, Receipt, Timestamp, boxed};
+use levada_types::{PartitionId, Receipt, ResourceId, Timestamp, boxed};
 
 use super::messages::Source;
 use crate::broker::Broker;
@@ -44,7 +44,7 @@ impl Broker {
         let ready_partitions = &self.state.queues.ready;
         loop {
             let ready = std::mem::take(&mut *ready_partitions.lock());
-            let is_unknown = |(queue, _): &(QueueId, PartitionId)| self.queue(*queue).is_none();
+            let is_unknown = |(queue, _): &(ResourceId, PartitionId)| self.queue(*queue).is_none();
             if ready.iter().any(is_unknown) && self.router.catch_up_catalog().await.is_err() {
                 // Catching up with the catalog failed, so requeue the partitions and try again.
                 ready_partitions.lock().extend(ready);
@@ -81,7 +81,7 @@ impl Broker {
     }
 
     /// Whether this node leads the partition and the queue has a claimable message there.
-    pub fn has_claimable(&self, queue: QueueId, partition: PartitionId) -> bool {
+    pub fn has_claimable(&self, queue: ResourceId, partition: PartitionId) -> bool {
         self.router
             .leader_group_by_watch(partition)
             .is_some_and(|group| {
@@ -140,7 +140,7 @@ impl Broker {
     /// Records a failed delivery from a delivery queue, in a partition that this node leads.
     pub fn record_delivery_failure(
         &self,
-        queue: QueueId,
+        queue: ResourceId,
         partition: PartitionId,
         failure: DeliveryFailure,
     ) {
@@ -151,7 +151,7 @@ impl Broker {
     }
 
     /// Records that a message was delivered.
-    pub fn record_delivery(&self, queue: QueueId, partition: PartitionId, at: Timestamp) {
+    pub fn record_delivery(&self, queue: ResourceId, partition: PartitionId, at: Timestamp) {
         self.state
             .queues
             .failures

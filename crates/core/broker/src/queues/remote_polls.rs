@@ -7,9 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_replica::Group;
 use levada_router::method::{self, malformed, not_leader};
-use levada_router::{PeerRequest, Route, RouteError, Router, proto};
+use levada_router::{PartitionRoute, PeerRequest, RouteError, Router, proto};
 use levada_rpc::{Class, RemoteError};
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use prost::Message as _;
 use tokio::time::Instant;
 
@@ -58,7 +58,7 @@ impl Broker {
 
 /// Long-polls the leader of one queue partition, and wakes the local polls when it has messages. Runs until no poll is
 /// waiting.
-async fn watch_partition(broker: Broker, route: Arc<Route>, queue: QueueId) {
+async fn watch_partition(broker: Broker, route: Arc<PartitionRoute>, queue: ResourceId) {
     while should_keep_watching(&broker, &route, queue) {
         let sent_at = Instant::now();
         match poll_leader(&broker.router, &route, queue).await {
@@ -77,7 +77,7 @@ async fn watch_partition(broker: Broker, route: Arc<Route>, queue: QueueId) {
 
 /// Whether long polls are still waiting and the partition still has no local replica. If not, marks the partition as
 /// unwatched, so that the next poll starts a new watch.
-fn should_keep_watching(broker: &Broker, route: &Route, queue: QueueId) -> bool {
+fn should_keep_watching(broker: &Broker, route: &PartitionRoute, queue: ResourceId) -> bool {
     // Under the lock, a poll that starts waiting concurrently is either seen here or finds the partition unwatched.
     let mut watched = broker.state.queues.remote.lock();
     let should_keep_watching =
@@ -88,7 +88,7 @@ fn should_keep_watching(broker: &Broker, route: &Route, queue: QueueId) -> bool 
     should_keep_watching
 }
 
-async fn poll_leader(router: &Router, route: &Route, queue: QueueId) -> Option<u32> {
+async fn poll_leader(router: &Router, route: &PartitionRoute, queue: ResourceId) -> Option<u32> {
     let peer = router.members().peer(route.leader()?)?;
     let body = proto::AwaitRequest { queue: queue.0 }
         .encode_to_vec()
@@ -113,7 +113,7 @@ pub(super) async fn handle_request(
     peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
     let request = proto::AwaitRequest::decode(peer_request.body).map_err(malformed)?;
-    let queue = QueueId(request.queue);
+    let queue = ResourceId(request.queue);
     let route = router.route(peer_request.partition);
     let group = route
         .and_then(|route| route.leader_group())
@@ -134,7 +134,7 @@ pub(super) async fn handle_request(
     }
 }
 
-fn claimable_count(group: &Group, queue: QueueId) -> u32 {
+fn claimable_count(group: &Group, queue: ResourceId) -> u32 {
     let now = group.now();
     group.read(|partition| {
         let is_due = partition.next_due().is_some_and(|due| due <= now);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use levada_router::RouteError;
-use levada_types::{PartitionId, QueueId, boxed};
+use levada_types::{PartitionId, ResourceId, boxed};
 use tokio::time::{Duration, Instant};
 
 use super::messages::{LatestQueue, Source as _};
@@ -12,7 +12,7 @@ use crate::model::Queue;
 
 impl Broker {
     /// The bytes that a queue stores in these partitions, if local replicas have all those messages in memory.
-    pub fn resident_bytes(&self, queue: QueueId, partitions: &[PartitionId]) -> Option<usize> {
+    pub fn resident_bytes(&self, queue: ResourceId, partitions: &[PartitionId]) -> Option<usize> {
         let partition_bytes = |partition: &PartitionId| {
             let route = self.router.route(*partition)?;
             route.serving_group()?.read(|state| {

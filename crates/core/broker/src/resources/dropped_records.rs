@@ -1,7 +1,7 @@
 //! Counts discarded records under the user-visible resource that they belong to.
 
 use levada_router::{DropReason, Dropped, Router};
-use levada_types::{QueueId, Region};
+use levada_types::{Region, ResourceId};
 
 use crate::broker::Broker;
 
@@ -39,7 +39,7 @@ fn count(router: &Router, service: &'static str, arn: &str, reason: DropReason, 
 }
 
 /// Counts a queue's expired messages as dropped records of the resource that the queue serves.
-pub(crate) fn count_expired(router: &Router, queue: QueueId, messages: u64) {
+pub(crate) fn count_expired(router: &Router, queue: ResourceId, messages: u64) {
     let add = move |router: &Router| {
         if let Some((service, arn)) = owning_resource(router, queue) {
             count(router, service, &arn, DropReason::Expired, messages);
@@ -59,7 +59,7 @@ pub(crate) fn count_expired(router: &Router, queue: QueueId, messages: u64) {
 }
 
 /// The service and ARN of a queue's owner: the queue itself, or the stream, topic, function or rule that it serves.
-fn owning_resource(router: &Router, queue: QueueId) -> Option<(&'static str, String)> {
+fn owning_resource(router: &Router, queue: ResourceId) -> Option<(&'static str, String)> {
     let owner = |service: &'static str, region: &str, account: &str, kind: &str, name: &str| {
         let parsed: Region = region.parse().ok()?;
         let partition = parsed.partition();

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use levada_engine::proto::{StreamRow, TableRow};
-use levada_types::{AccountId, QueueId};
+use levada_types::{AccountId, ResourceId};
 
 use crate::broker::Broker;
 use crate::model::{Queue, Stream, Table, Topic, is_internal};
@@ -12,9 +12,9 @@ impl Broker {
     /// All queues, including internal ones, except the delivery queues of subscriptions.
     pub fn all_queues(&self) -> Vec<Arc<Queue>> {
         let catalog = self.router.catalog();
-        let numbers: Vec<QueueId> = catalog.read(|catalog| {
+        let numbers: Vec<ResourceId> = catalog.read(|catalog| {
             let queues = catalog.queues().filter(|row| row.subscription == 0);
-            queues.map(|row| QueueId(row.queue)).collect()
+            queues.map(|row| ResourceId(row.queue)).collect()
         });
         numbers
             .into_iter()

@@ -2,7 +2,7 @@
 
 use levada_engine::proto::CatalogError;
 use levada_router::RouteError;
-use levada_types::{QueueId, boxed};
+use levada_types::{ResourceId, boxed};
 
 use crate::broker::Broker;
 
@@ -45,7 +45,7 @@ impl Broker {
                     || row.queues.iter().any(|one| selects(Some(&one.policy)))
             });
             (
-                queues.map(|row| QueueId(row.queue)).collect::<Vec<_>>(),
+                queues.map(|row| ResourceId(row.queue)).collect::<Vec<_>>(),
                 topics.cloned().collect::<Vec<_>>(),
                 tables.cloned().collect::<Vec<_>>(),
                 streams.cloned().collect::<Vec<_>>(),

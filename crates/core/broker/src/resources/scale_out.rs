@@ -9,7 +9,7 @@ use std::time::Duration;
 use levada_engine::proto::{AddPartitions, catalog};
 use levada_replica::Group;
 use levada_router::RouteError;
-use levada_types::{PartitionId, QueueId};
+use levada_types::{PartitionId, ResourceId};
 
 use crate::broker::Broker;
 
@@ -30,7 +30,7 @@ const PARTITIONS_MAX: usize = 64;
 /// Adds partitions to the queues and topics of a partition while this node leads it. Runs as long as the node has a
 /// replica.
 pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
-    let mut before: BTreeMap<QueueId, u64> = BTreeMap::new();
+    let mut before: BTreeMap<ResourceId, u64> = BTreeMap::new();
     loop {
         let applied = group.applied_bytes();
         tokio::time::sleep(MEASURE_INTERVAL).await;
@@ -39,7 +39,7 @@ pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
             before.clear();
             continue;
         }
-        let now: BTreeMap<QueueId, u64> =
+        let now: BTreeMap<ResourceId, u64> =
             group.read(|partition| partition.records_appended().collect());
         let stored = now.iter().filter_map(|(id, appended)| {
             let messages = appended.saturating_sub(*before.get(id)?);
@@ -54,7 +54,7 @@ pub(crate) async fn run(broker: Broker, group: Arc<Group>) {
 }
 
 /// Adds partitions to the resources that have `stored` messages in the partition `source`.
-async fn scale_out(broker: &Broker, source: PartitionId, stored: &[(QueueId, u64)]) {
+async fn scale_out(broker: &Broker, source: PartitionId, stored: &[(ResourceId, u64)]) {
     let router = &broker.router;
     let max = PARTITIONS_MAX.min(router.members().count() * PARTITIONS_PER_NODE_MAX);
     // While a node is drained or faulty, its partitions have temporary leaders.
@@ -91,7 +91,7 @@ async fn scale_out(broker: &Broker, source: PartitionId, stored: &[(QueueId, u64
 
 async fn add_partitions(
     broker: &Broker,
-    id: QueueId,
+    id: ResourceId,
     current_count: usize,
     partitions: Vec<u32>,
 ) -> Result<(), RouteError> {

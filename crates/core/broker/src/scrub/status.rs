@@ -9,7 +9,7 @@ use futures::future::join_all;
 use levada_admin_model::scrub::{NodeScrub, Scrub, ScrubFinding, Scrubber, StartScrub};
 use levada_router::{Hooks, method, resource_name};
 use levada_rpc::{CallError, Class, RemoteError};
-use levada_types::{NodeId, QueueId, boxed};
+use levada_types::{NodeId, ResourceId, boxed};
 
 use super::worker::now_ms;
 use crate::broker::Broker;
@@ -120,7 +120,7 @@ impl Broker {
 
     /// The name of the resource that an item belongs to, or `None` if the item has been deleted since it was checked.
     fn affected_resource(&self, item: ScrubItem) -> Option<String> {
-        let Some(log) = item.log().map(QueueId) else {
+        let Some(log) = item.log().map(ResourceId) else {
             return Some("checkpoints".to_owned());
         };
         let catalog = self.router.catalog();

@@ -10,7 +10,7 @@ use levada_engine::proto::{
 };
 use levada_router::RouteError;
 use levada_types::limits::RECORDS_BYTES_MAX;
-use levada_types::{AccountId, PartitionId, QueueId, Region, boxed};
+use levada_types::{AccountId, PartitionId, Region, ResourceId, boxed};
 
 use crate::broker::Broker;
 use crate::model::{PartitionSet, ReceiveOptions, ReceivedMessage, Stream};
@@ -58,8 +58,8 @@ impl StreamQueue {
     }
 
     /// The queue ID under which the live records or the dead letters are claimed and polled.
-    fn id(&self, record_set: RecordSet) -> QueueId {
-        QueueId(match record_set {
+    fn id(&self, record_set: RecordSet) -> ResourceId {
+        ResourceId(match record_set {
             RecordSet::Live => self.row().queue,
             RecordSet::Dead => self.row().queue + 1,
         })
@@ -75,7 +75,7 @@ fn is_in_use(row: &StreamQueueRow) -> bool {
 struct StreamQueueSource<'a> {
     broker: &'a Broker,
     queue: &'a StreamQueue,
-    id: QueueId,
+    id: ResourceId,
 }
 
 impl Source for StreamQueueSource<'_> {
@@ -192,7 +192,7 @@ impl Broker {
 
     async fn read_shard_record(
         &self,
-        log: QueueId,
+        log: ResourceId,
         position: u64,
     ) -> Result<Option<proto::Record>, RouteError> {
         let shard = self.router.catalog().read(|catalog| {
@@ -353,7 +353,7 @@ impl Broker {
 }
 
 /// The distinct partitions of the stream's shards, those of the oldest shards first.
-fn partition_set_of(stream: &Stream, id: QueueId) -> PartitionSet {
+fn partition_set_of(stream: &Stream, id: ResourceId) -> PartitionSet {
     let mut partitions: Vec<PartitionId> = Vec::new();
     for shard in stream.shards() {
         let partition = PartitionId(shard.partition);

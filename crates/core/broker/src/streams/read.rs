@@ -10,7 +10,7 @@ use levada_replica::Group;
 use levada_router::method::{self, TIER_UNREADABLE, UNREADABLE, malformed};
 use levada_router::{PeerRequest, RouteError, Router, proto as peer};
 use levada_rpc::RemoteError;
-use levada_types::{PartitionId, QueueId, Timestamp, boxed};
+use levada_types::{PartitionId, ResourceId, Timestamp, boxed};
 use prost::Message as _;
 use tokio::time::Instant;
 
@@ -256,7 +256,7 @@ pub(super) async fn handle_read(
 ) -> Result<Bytes, RemoteError> {
     let request = peer::ReadShardRequest::decode(peer_request.body).map_err(malformed)?;
     let group = readable_leader_group(router, peer_request.partition).await?;
-    let log = QueueId(request.log);
+    let log = ResourceId(request.log);
     if request.limited && !budgets.try_count_read(log, Instant::now()) {
         let reply = peer::ReadShardReply {
             next: request.from,
@@ -303,7 +303,7 @@ pub(super) async fn handle_shard_ends(
     peer_request: PeerRequest,
 ) -> Result<Bytes, RemoteError> {
     let request = peer::ShardEndsRequest::decode(peer_request.body).map_err(malformed)?;
-    let log = QueueId(request.log);
+    let log = ResourceId(request.log);
     let group = router
         .confirmed_leader_group(peer_request.partition)
         .await?;

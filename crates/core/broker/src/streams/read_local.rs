@@ -8,7 +8,7 @@ use levada_engine::{LogSlice, Partition};
 use levada_replica::{Group, block_id};
 use levada_router::compression::Decompressor;
 use levada_router::{BlockRead, Records, RouteError};
-use levada_types::{LogId, QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 use prost::Message as _;
 use tokio::time::Instant;
 
@@ -37,7 +37,7 @@ pub struct ShardRead {
 pub(super) async fn read_local(
     reader: &Records,
     group: &Group,
-    log: LogId,
+    log: ResourceId,
     from: u64,
     records_max: usize,
     bytes_max: usize,
@@ -151,7 +151,7 @@ fn uncompressed_size(stored: &Bytes, record: &Record) -> usize {
 async fn last_of_batch(
     reader: &Records,
     group: &Group,
-    log: LogId,
+    log: ResourceId,
     position: u64,
     nearby: Option<&Bytes>,
     deadline: Instant,
@@ -189,7 +189,12 @@ async fn read_object(
             let requested = chunk[start..].iter().take(max);
             Ok(Some(requested.map(|(_, record)| record.clone()).collect()))
         }
-        Err(_) if group.read(|p| p.tiered_object(QueueId(object.log), object.first).is_none()) => {
+        Err(_)
+            if group.read(|p| {
+                p.tiered_object(ResourceId(object.log), object.first)
+                    .is_none()
+            }) =>
+        {
             Ok(None)
         }
         Err(error) => {
@@ -206,7 +211,7 @@ async fn read_object(
 pub(super) async fn record_at(
     records: &Records,
     group: &Group,
-    log: LogId,
+    log: ResourceId,
     position: u64,
     deadline: Instant,
 ) -> Result<Option<Record>, RouteError> {
@@ -225,7 +230,7 @@ pub(super) async fn record_at(
 pub(super) async fn first_position_since(
     records: &Records,
     group: &Group,
-    log: LogId,
+    log: ResourceId,
     at: Timestamp,
 ) -> Result<u64, RouteError> {
     let Some((mut first, mut upper)) = group.read(|p| p.position_bounds_at(log, at)) else {

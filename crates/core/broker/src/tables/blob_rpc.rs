@@ -5,7 +5,7 @@ use levada_engine::proto::{ListBlobs, MeasureBlobs, ReadChunk};
 use levada_router::method::{self, malformed};
 use levada_router::{PeerRequest, Router};
 use levada_rpc::RemoteError;
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use prost::Message as _;
 
 /// Handles a read of a partition that this node leads.
@@ -27,7 +27,7 @@ pub(super) async fn handle_request(
                 ReadChunk::decode(request.body).map_err(malformed)?;
             let record = router
                 .records()
-                .record(&group, QueueId(table), position)
+                .record(&group, ResourceId(table), position)
                 .await;
             Ok(record.unwrap_or_default().payload)
         }
@@ -36,7 +36,7 @@ pub(super) async fn handle_request(
             let bytes: u64 = group.read(|partition| {
                 tables
                     .iter()
-                    .map(|id| partition.blob_bytes(QueueId(*id)))
+                    .map(|id| partition.blob_bytes(ResourceId(*id)))
                     .sum()
             });
             Ok(bytes.encode_to_vec().into())

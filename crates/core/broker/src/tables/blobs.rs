@@ -16,7 +16,7 @@ use levada_engine::proto::{
     TableRow, WriteBlobs, WriteBlobsOutcome, command, outcome,
 };
 use levada_router::{CatalogResult, RouteError, method};
-use levada_types::{AccountId, PartitionId, QueueId, boxed};
+use levada_types::{AccountId, PartitionId, ResourceId, boxed};
 
 use crate::broker::Broker;
 use crate::model::Table;
@@ -266,7 +266,7 @@ impl Broker {
             && let Some(record) = self
                 .router
                 .records()
-                .record(&group, QueueId(table), position)
+                .record(&group, ResourceId(table), position)
                 .await
         {
             return Ok(Some(record.payload));

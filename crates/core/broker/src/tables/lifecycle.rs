@@ -154,8 +154,8 @@ impl Broker {
         if dropped.is_ok() {
             // Drop the items immediately, so that a node with a stale catalog can no longer read or write them. If this
             // fails, the partition's leader drops them when it sees the change in the catalog.
-            let kind = command::Kind::DropQueue(proto::DropQueue {
-                queue: table.row.table,
+            let kind = command::Kind::DropResource(proto::DropResource {
+                resource: table.row.table,
             });
             let _ = self.router.write(table.partition(), kind).await;
         }

@@ -10,7 +10,7 @@ use levada_engine::proto::{
 use levada_router::method::{self, malformed};
 use levada_router::{PeerRequest, RouteError, Router};
 use levada_rpc::RemoteError;
-use levada_types::{QueueId, boxed};
+use levada_types::{ResourceId, boxed};
 use prost::Message as _;
 
 use crate::broker::Broker;
@@ -77,7 +77,7 @@ impl Broker {
     /// A counter that increases with each write to the table, if this node is the leader. It restarts with the replica.
     pub fn table_writes_if_leader(&self, table: &Table) -> Option<u64> {
         let group = self.router.leader_group_by_watch(table.partition())?;
-        group.read(|partition| partition.table_writes(QueueId(table.row.table)))
+        group.read(|partition| partition.table_writes(ResourceId(table.row.table)))
     }
 }
 
@@ -113,7 +113,7 @@ pub(super) async fn handle_request(
         method::TABLE_SIZE => {
             let request = TableSizeRequest::decode(body).map_err(malformed)?;
             group
-                .read(|p| p.table_size(QueueId(request.table)))
+                .read(|p| p.table_size(ResourceId(request.table)))
                 .encode_to_vec()
         }
         other => return Err(malformed(format!("unknown table RPC method: {other}"))),

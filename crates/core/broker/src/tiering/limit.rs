@@ -14,7 +14,7 @@ use levada_replica::Group;
 use levada_router::tier::TierOptions;
 use levada_router::{PeerRequest, method};
 use levada_rpc::RemoteError;
-use levada_types::{LogId, PartitionId};
+use levada_types::{PartitionId, ResourceId};
 use prost::Message as _;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -29,7 +29,7 @@ const LIMIT_TTL: Duration = Duration::from_secs(3);
 /// A local replica of a shard that tiering applies to.
 pub(super) struct LocalShard {
     pub(super) group: Arc<Group>,
-    pub(super) log: LogId,
+    pub(super) log: ResourceId,
     /// The total size of the shard's local blocks.
     pub(super) bytes: u64,
 }

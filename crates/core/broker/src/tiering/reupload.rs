@@ -12,7 +12,7 @@ use levada_router::scrub::{BlockId, Verdict};
 use levada_router::tier::{self, TierError};
 use levada_router::{PeerRequest, method};
 use levada_rpc::RemoteError;
-use levada_types::{PartitionId, QueueId};
+use levada_types::{PartitionId, ResourceId};
 use prost::Message as _;
 use tokio::sync::oneshot;
 
@@ -63,7 +63,7 @@ async fn reupload(broker: &Broker, group: &Group, object: TieredObject) -> Resul
     if object.cluster != broker.cluster() {
         return Ok(false);
     }
-    let (log, reader) = (QueueId(object.log), broker.router.records());
+    let (log, reader) = (ResourceId(object.log), broker.router.records());
     let mut records = Vec::new();
     while object.first + (records.len() as u64) <= object.last {
         let first = object.first + records.len() as u64;

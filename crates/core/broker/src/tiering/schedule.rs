@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use levada_types::LogId;
+use levada_types::ResourceId;
 use tokio::time::Instant;
 
 use super::plan::OBJECT_TARGET_BYTES;
@@ -11,24 +11,24 @@ use super::timing::{POLL_INTERVAL, RETRY_DELAY};
 #[derive(Default)]
 pub(super) struct UploadSchedule {
     /// Shards whose upload is queued or in flight.
-    active: BTreeSet<LogId>,
-    paused_until: BTreeMap<LogId, Instant>,
+    active: BTreeSet<ResourceId>,
+    paused_until: BTreeMap<ResourceId, Instant>,
     /// Shards whose last upload failed.
-    errors: BTreeMap<LogId, String>,
+    errors: BTreeMap<ResourceId, String>,
 }
 
 impl UploadSchedule {
-    pub(super) fn is_ready(&self, log: LogId, now: Instant) -> bool {
+    pub(super) fn is_ready(&self, log: ResourceId, now: Instant) -> bool {
         !self.active.contains(&log) && self.paused_until.get(&log).is_none_or(|at| *at <= now)
     }
 
-    pub(super) fn start(&mut self, log: LogId) {
+    pub(super) fn start(&mut self, log: ResourceId) {
         self.active.insert(log);
     }
 
     /// Records an upload's size or error. The shard's next upload is delayed unless this one was at least half the
     /// target size, which avoids tiny objects.
-    pub(super) fn finish(&mut self, log: LogId, result: Result<u64, String>, now: Instant) {
+    pub(super) fn finish(&mut self, log: ResourceId, result: Result<u64, String>, now: Instant) {
         self.active.remove(&log);
         self.errors.remove(&log);
         let delay = match result {
@@ -56,14 +56,14 @@ impl UploadSchedule {
 
 #[cfg(test)]
 mod tests {
-    use levada_types::QueueId;
+    use levada_types::ResourceId;
 
     use super::*;
 
     #[test]
     fn next_upload_is_delayed_after_a_small_or_failed_upload() {
         let (mut schedule, now) = (UploadSchedule::default(), Instant::now());
-        let logs = [0, 1, 2, 3].map(QueueId);
+        let logs = [0, 1, 2, 3].map(ResourceId);
         for log in logs {
             schedule.start(log);
         }
@@ -79,9 +79,9 @@ mod tests {
     #[test]
     fn upload_error_is_reported_while_its_shard_is_retried() {
         let (mut schedule, now) = (UploadSchedule::default(), Instant::now());
-        let (failing, later) = (QueueId(1), now + RETRY_DELAY);
+        let (failing, later) = (ResourceId(1), now + RETRY_DELAY);
         schedule.finish(failing, Err("denied".to_owned()), now);
-        schedule.finish(QueueId(2), Ok(1), now);
+        schedule.finish(ResourceId(2), Ok(1), now);
         schedule.remove_idle(now);
         schedule.start(failing);
         schedule.remove_idle(later);

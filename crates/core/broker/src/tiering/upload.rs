@@ -15,7 +15,7 @@ use levada_engine::{BlockRef, ObjectKey};
 use levada_replica::block_id;
 use levada_router::REQUEST_TIMEOUT;
 use levada_router::tier::{self, TierOptions};
-use levada_types::LogId;
+use levada_types::ResourceId;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::delete::delete_recreated;
@@ -97,7 +97,7 @@ fn plan_uploads<'a>(
 }
 
 /// Runs an upload and updates the metrics.
-async fn run_upload(upload: Upload<'_>) -> (LogId, Result<u64, String>, Duration) {
+async fn run_upload(upload: Upload<'_>) -> (ResourceId, Result<u64, String>, Duration) {
     let (broker, log) = (upload.broker, upload.shard.log);
     let state = &broker.state.tiering;
     let started = Instant::now();

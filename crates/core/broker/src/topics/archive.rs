@@ -9,7 +9,7 @@ use levada_engine::proto::{Replay, ReplayOutcome, ReplayStatus, ShardRow, comman
 use levada_engine::{Subscription as Row, topic_config_of};
 use levada_replica::Group;
 use levada_router::RouteError;
-use levada_types::{QueueId, Timestamp, boxed};
+use levada_types::{ResourceId, Timestamp, boxed};
 use tokio::sync::watch;
 
 use crate::broker::Broker;
@@ -84,7 +84,7 @@ impl Broker {
     /// The progress of a subscription's latest replay, if there was one and this node leads the topic's partition.
     pub fn replay_of(&self, topic: &Topic, subscription: u64) -> Option<ReplayOutcome> {
         let group = self.archive_leader_group(topic)?;
-        group.read(|p| p.replay_of(QueueId(topic.row.topic), subscription))
+        group.read(|p| p.replay_of(ResourceId(topic.row.topic), subscription))
     }
 
     /// The progress of the replay with this number. If it is not known locally, an empty `Replay` command fetches it
@@ -145,7 +145,7 @@ impl Broker {
             else {
                 return false;
             };
-            let known = group.read(|p| p.replay_of(QueueId(row.topic), row.number));
+            let known = group.read(|p| p.replay_of(ResourceId(row.topic), row.number));
             let known = known.filter(|known| known.replay >= row.replay);
             known.is_none_or(|known| known.status() != ReplayStatus::Done)
         };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use levada_engine::proto::{ContinueFanOut, PublishStatus, Published, Record, command};
 use levada_engine::{FanOut, Subscription as Row};
 use levada_router::RouteError;
-use levada_types::{PartitionId, QueueId, boxed};
+use levada_types::{PartitionId, ResourceId, boxed};
 
 use super::publish::{Outgoing, PublishError};
 use crate::broker::Broker;
@@ -142,10 +142,11 @@ impl Broker {
             .router
             .leader_group_by_watch(pending.partition)
             .ok_or(RouteError::Unavailable)?;
-        let record =
-            self.router
-                .records()
-                .record(&group, QueueId(pending.topic), pending.progress.position);
+        let record = self.router.records().record(
+            &group,
+            ResourceId(pending.topic),
+            pending.progress.position,
+        );
         record.await.ok_or(RouteError::Unavailable)
     }
 

@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use futures::future::{join_all, try_join_all};
 use levada_engine::proto::{
-    self, ConfigureTopic, DeliveryQueue, DropQueue, DropSubscription, DropTopic, SetSubscription,
-    SetTopic, SubscriptionOutcome, SubscriptionRow, TopicConfig, TopicRow, catalog,
-    catalog_outcome, command, outcome,
+    self, ConfigureTopic, DeliveryQueue, DropResource, DropSubscription, DropTopic,
+    SetSubscription, SetTopic, SubscriptionOutcome, SubscriptionRow, TopicConfig, TopicRow,
+    catalog, catalog_outcome, command, outcome,
 };
 use levada_engine::{Catalog, topic_config_of};
 use levada_router::{CatalogResult, RouteError, unexpected_outcome};
@@ -80,8 +80,10 @@ impl Broker {
             // publish. If this fails, each leader drops it when it sees the change in the catalog.
             let drops = topic.partitions.iter().map(|partition| {
                 let queue = topic.row.topic;
-                self.router
-                    .write(*partition, command::Kind::DropQueue(DropQueue { queue }))
+                self.router.write(
+                    *partition,
+                    command::Kind::DropResource(DropResource { resource: queue }),
+                )
             });
             join_all(drops).await;
         }

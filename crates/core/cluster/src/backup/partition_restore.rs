@@ -12,7 +12,7 @@ use levada_router::tier::{self, TierStore};
 use levada_storage::blocks::BlockId;
 use levada_storage::master::MasterKeyError;
 use levada_storage::{Cipher, MasterKeys, WrappedKey};
-use levada_types::{NodeId, PartitionId, QueueId};
+use levada_types::{NodeId, PartitionId, ResourceId};
 use tokio::runtime::Handle;
 
 use super::Gaps;
@@ -175,7 +175,7 @@ impl<'a> PartitionRestore<'a> {
         // that this state references.
         self.new.lost_blobs += self.state.adopt_compacted_block(
             BlockRef {
-                queue: QueueId(name.queue),
+                queue: ResourceId(name.queue),
                 first: name.first,
             },
             &records,
@@ -205,7 +205,7 @@ impl<'a> PartitionRestore<'a> {
         name: proto::BlockName,
         piece: &[u8],
     ) -> Result<(), BackupError> {
-        let log = QueueId(name.queue);
+        let log = ResourceId(name.queue);
         let Some(object) = self.state.tiered_object(log, name.first) else {
             // An earlier piece marked the object as expired.
             return Ok(());
@@ -255,7 +255,7 @@ impl<'a> PartitionRestore<'a> {
             .into_iter()
             .partition(|(object, _)| {
                 self.state
-                    .tiered_object(QueueId(object.log), object.first)
+                    .tiered_object(ResourceId(object.log), object.first)
                     .is_some()
             });
         if !self

@@ -16,7 +16,7 @@ use levada_replica::{FrozenState, Group, proto};
 use levada_router::Router;
 use levada_router::tier::StoreError;
 use levada_storage::blocks::BlockId;
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use tokio::sync::Mutex;
 
 /// The record position that marks a piece of a tiered object. Real positions start at 1.
@@ -198,7 +198,7 @@ async fn download(
     };
     let resource = router
         .catalog()
-        .read(|catalog| levada_router::resource_name(QueueId(object.log), catalog));
+        .read(|catalog| levada_router::resource_name(ResourceId(object.log), catalog));
     let error = format!(
         "records {} to {} of {resource}: {cause}",
         object.first, object.last
@@ -206,7 +206,7 @@ async fn download(
     let has_expired = router.catch_up(group).await.is_ok()
         && group.read(|state| {
             state
-                .tiered_object(QueueId(object.log), object.first)
+                .tiered_object(ResourceId(object.log), object.first)
                 .is_none()
         });
     if has_expired {
@@ -244,7 +244,7 @@ pub(super) fn verify_repaired_block(
     records: &[(u64, Bytes)],
 ) -> Result<(), String> {
     let block = BlockRef {
-        queue: QueueId(id.log),
+        queue: ResourceId(id.log),
         first: id.first,
     };
     match state.adopt_compacted_block(block, records) {

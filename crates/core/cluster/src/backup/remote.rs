@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use levada_router::proto::backup_request::Kind;
 use levada_router::proto::{self, BackupReply, BackupRequest};
-use levada_router::{Route, Router, method};
+use levada_router::{PartitionRoute, Router, method};
 use levada_rpc::Class;
 use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
@@ -44,7 +44,7 @@ async fn call(
     }
 }
 
-pub(super) fn leader(route: &Route) -> Result<NodeId, OperationError> {
+pub(super) fn leader(route: &PartitionRoute) -> Result<NodeId, OperationError> {
     route.leader().ok_or_else(|| {
         OperationError::Rejected(format!(
             "{} currently has no leader; try again in a moment",

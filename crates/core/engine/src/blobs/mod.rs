@@ -9,7 +9,7 @@ mod index;
 mod positions;
 
 use bytes::Bytes;
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 
 use self::index::{Entry, Index};
 use self::positions::PositionSet;
@@ -63,7 +63,7 @@ pub(crate) struct Blobs {
 }
 
 impl Blobs {
-    pub(crate) fn new(table: QueueId) -> Self {
+    pub(crate) fn new(table: ResourceId) -> Self {
         Self {
             log: Log::with_expiry_interval(table, u64::MAX),
             index: Index::default(),

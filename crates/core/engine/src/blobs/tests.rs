@@ -9,11 +9,11 @@ use proptest::prelude::*;
 use super::*;
 use crate::Partition;
 use crate::proto::{
-    Command, ConfigureTable, DropQueue, Proposal, Record, TableConfig, WriteBlobs, command,
+    Command, ConfigureTable, DropResource, Proposal, Record, TableConfig, WriteBlobs, command,
 };
 use crate::testing::new_partition;
 
-const TABLE: QueueId = QueueId(7);
+const TABLE: ResourceId = ResourceId(7);
 
 fn apply(partition: &mut Partition, kind: command::Kind) -> Effects {
     let commands = vec![Command { kind: Some(kind) }];
@@ -117,7 +117,7 @@ fn discarding_a_block_removes_only_the_blob_stored_in_it() {
     assert_eq!(keys(&partition), ["b"]);
     let effects = apply(
         &mut partition,
-        command::Kind::DropQueue(DropQueue { queue: TABLE.0 }),
+        command::Kind::DropResource(DropResource { resource: TABLE.0 }),
     );
     assert_eq!(effects.dropped, [blocks[1]]);
 }

@@ -1,7 +1,7 @@
 //! Adds partitions to a standard queue or topic. Partitions are never removed or reordered, so messages and receipt
 //! handles stay valid.
 
-use levada_types::QueueId;
+use levada_types::ResourceId;
 
 use super::{Catalog, Name, is_fifo};
 use crate::effects::Effects;
@@ -10,7 +10,7 @@ use crate::proto::{AddPartitions, CatalogError};
 impl Catalog {
     /// The partitions of a queue or topic, if more can be added. A FIFO queue or topic cannot grow, because its message
     /// groups would map to different partitions.
-    pub fn growable_partitions(&self, id: QueueId) -> Option<&[u32]> {
+    pub fn growable_partitions(&self, id: ResourceId) -> Option<&[u32]> {
         match self.queue(id) {
             Some(row) => (!is_fifo(row) && row.subscription == 0).then_some(&row.partitions),
             None => self
@@ -25,7 +25,7 @@ impl Catalog {
         command: AddPartitions,
         effects: &mut Effects,
     ) -> Result<(), CatalogError> {
-        let id = QueueId(command.id);
+        let id = ResourceId(command.id);
         let current = self
             .growable_partitions(id)
             .ok_or(CatalogError::NoSuchQueue)?;

@@ -28,7 +28,7 @@ mod values;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use levada_types::{PartitionId, QueueArn, QueueId, Timestamp};
+use levada_types::{PartitionId, QueueArn, ResourceId, Timestamp};
 
 use crate::effects::Effects;
 use crate::format::Format;
@@ -131,7 +131,7 @@ impl Name {
 /// Read methods, used by the gateway and the cluster.
 impl Catalog {
     /// The row of a queue.
-    pub fn queue(&self, id: QueueId) -> Option<&proto::QueueRow> {
+    pub fn queue(&self, id: ResourceId) -> Option<&proto::QueueRow> {
         self.queues.get(&id.0)
     }
 
@@ -195,7 +195,7 @@ impl Catalog {
     }
 
     /// The queues whose redrive policy names this queue, by id.
-    pub fn dead_letter_sources(&self, id: QueueId) -> Vec<&proto::QueueRow> {
+    pub fn dead_letter_sources(&self, id: ResourceId) -> Vec<&proto::QueueRow> {
         let sources = self
             .queue(id)
             .and_then(|row| self.by_redrive_target.get(&Name::from_row(row)));
@@ -213,8 +213,8 @@ impl Catalog {
     }
 
     /// The ID of the next queue, stream, shard log, table, topic or subscription.
-    pub fn next_queue_id(&self) -> QueueId {
-        QueueId(self.next_queue)
+    pub fn next_queue_id(&self) -> ResourceId {
+        ResourceId(self.next_queue)
     }
 
     /// Looks up an active or finished message move task (SQS redrive). `None` if it is no longer retained.
@@ -223,7 +223,7 @@ impl Catalog {
     }
 
     /// The recent message move tasks of a source queue, newest first.
-    pub fn move_tasks(&self, source: QueueId) -> Vec<&proto::MoveTaskRow> {
+    pub fn move_tasks(&self, source: ResourceId) -> Vec<&proto::MoveTaskRow> {
         let tasks = self.move_tasks_by_source.get(&source.0);
         tasks
             .into_iter()
@@ -245,7 +245,7 @@ impl Catalog {
 /// Write methods, used by the partition.
 impl Catalog {
     /// Ensures that all IDs assigned from now on are greater than `id`. Used by `partition::recovery`.
-    pub(crate) fn reserve_ids_through(&mut self, id: QueueId) {
+    pub(crate) fn reserve_ids_through(&mut self, id: ResourceId) {
         self.next_queue = self.next_queue.max(id.0.saturating_add(1));
     }
 

@@ -1,6 +1,6 @@
 //! Catalog commands for queues.
 
-use levada_types::{QueueId, Timestamp, limits};
+use levada_types::{ResourceId, Timestamp, limits};
 
 use super::attributes::{has_effective_value, redrive_policy};
 use super::{Catalog, Name, move_tasks};
@@ -58,7 +58,7 @@ impl Catalog {
             subscription: 0,
         };
         self.next_queue += 1;
-        effects.catalog_queues.push(QueueId(row.queue));
+        effects.catalog_queues.push(ResourceId(row.queue));
         self.index(&row);
         self.add_queue_to_resource_counts(&row);
         self.queues.insert(row.queue, row.clone());
@@ -87,7 +87,7 @@ impl Catalog {
         self.adjust_resource_counts(&row.partitions, false);
         self.deleted_by_time.insert((at, name.clone()));
         self.deleted.insert(name.clone(), at);
-        effects.catalog_queues.push(QueueId(queue));
+        effects.catalog_queues.push(ResourceId(queue));
         self.remove_queue_from_move_tasks(queue, effects);
         self.bump_redrive_source_versions(&name, effects);
         Ok(())
@@ -126,7 +126,7 @@ impl Catalog {
         self.unindex_redrive(&old);
         self.index(&row);
         self.queues.insert(row.queue, row.clone());
-        effects.catalog_queues.push(QueueId(row.queue));
+        effects.catalog_queues.push(ResourceId(row.queue));
         Ok(row)
     }
 
@@ -149,7 +149,7 @@ impl Catalog {
             return Err(CatalogError::TooManyTags);
         }
         row.tags.extend(command.tags);
-        effects.catalog_queues.push(QueueId(row.queue));
+        effects.catalog_queues.push(ResourceId(row.queue));
         Ok(row.clone())
     }
 
@@ -166,7 +166,7 @@ impl Catalog {
         for key in &command.keys {
             row.tags.remove(key);
         }
-        effects.catalog_queues.push(QueueId(row.queue));
+        effects.catalog_queues.push(ResourceId(row.queue));
         Ok(row.clone())
     }
 
@@ -186,7 +186,7 @@ impl Catalog {
             return Err(CatalogError::PurgeInProgress);
         }
         row.purged_at = at.as_millis();
-        effects.catalog_queues.push(QueueId(queue));
+        effects.catalog_queues.push(ResourceId(queue));
         Ok(row.clone())
     }
 
@@ -255,7 +255,7 @@ impl Catalog {
         for id in sources {
             if let Some(row) = self.queues.get_mut(id) {
                 row.version += 1;
-                effects.catalog_queues.push(QueueId(*id));
+                effects.catalog_queues.push(ResourceId(*id));
             }
         }
     }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_types::{LogId, QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 
 use super::{Catalog, Name, ids_after_name};
 use crate::effects::Effects;
@@ -73,7 +73,7 @@ impl Catalog {
     }
 
     /// The stream and the shard that a log belongs to.
-    pub fn shard_of(&self, log: LogId) -> Option<(&StreamRow, &proto::ShardRow)> {
+    pub fn shard_of(&self, log: ResourceId) -> Option<(&StreamRow, &proto::ShardRow)> {
         let row = self.stream(*self.streams.logs.get(&log.0)?)?;
         let shard = row.shards.iter().find(|shard| shard.log == log.0)?;
         Some((row, shard))
@@ -159,10 +159,10 @@ impl Catalog {
         {
             row.shards_version += 1;
             self.mark_logs_changed(row.stream, effects);
-            let logs = row.shards.iter().map(|shard| QueueId(shard.log));
+            let logs = row.shards.iter().map(|shard| ResourceId(shard.log));
             effects.catalog_queues.extend(logs);
         }
-        effects.catalog_queues.push(QueueId(row.stream));
+        effects.catalog_queues.push(ResourceId(row.stream));
         self.mark_queues_changed(row.stream, effects);
         self.adjust_shard_counts(row.stream, false);
         self.streams.insert(row.clone());
@@ -171,7 +171,7 @@ impl Catalog {
     }
 
     /// Clamps the start position of each stream queue in the shard `log` to `end`. Used by `partition::recovery`.
-    pub(crate) fn clamp_queue_start_positions(&mut self, log: LogId, end: u64) {
+    pub(crate) fn clamp_queue_start_positions(&mut self, log: ResourceId, end: u64) {
         let Some((stream, shard)) = self
             .shard_of(log)
             .map(|(row, shard)| (row.stream, shard.number))
@@ -284,7 +284,7 @@ impl Catalog {
         self.streams
             .remove(stream)
             .ok_or(CatalogError::NoSuchStream)?;
-        effects.catalog_queues.push(QueueId(stream));
+        effects.catalog_queues.push(ResourceId(stream));
         Ok(())
     }
 
@@ -292,14 +292,14 @@ impl Catalog {
         let shards = self.stream(stream).into_iter().flat_map(|row| &row.shards);
         effects
             .catalog_queues
-            .extend(shards.map(|shard| QueueId(shard.log)));
+            .extend(shards.map(|shard| ResourceId(shard.log)));
     }
 
     /// Marks a stream's queues as changed, so that waiting receivers check whether their queue still exists.
     fn mark_queues_changed(&self, stream: u64, effects: &mut Effects) {
         let queues = self.stream(stream).into_iter().flat_map(|row| &row.queues);
         let numbers = queues.flat_map(|queue| [queue.queue, queue.queue.saturating_add(1)]);
-        effects.catalog_queues.extend(numbers.map(QueueId));
+        effects.catalog_queues.extend(numbers.map(ResourceId));
     }
 
     /// Adds a stream's shards to the resource counts of their partitions, or subtracts them.
@@ -386,7 +386,7 @@ mod tests {
         let logs: Vec<_> = row.shards.iter().map(|s| (s.log, s.opened_at)).collect();
         assert_eq!(logs, [(2, 5_000), (3, 5_000)]);
         assert_eq!(catalog.resource_count_in(levada_types::PartitionId(1)), 2);
-        let (stream, found) = catalog.shard_of(QueueId(3)).unwrap();
+        let (stream, found) = catalog.shard_of(ResourceId(3)).unwrap();
         assert_eq!((stream.stream, found.number), (1, 1));
         let again = StreamRow {
             account: row.account.clone(),
@@ -398,10 +398,10 @@ mod tests {
             set(&mut catalog, 6_000, again, 0),
             Err(CatalogError::StreamExists)
         );
-        assert_eq!(catalog.next_queue_id(), QueueId(4));
+        assert_eq!(catalog.next_queue_id(), ResourceId(4));
         catalog.drop_stream(1, &mut Effects::default()).unwrap();
         assert_eq!(catalog.resource_count_in(levada_types::PartitionId(1)), 0);
-        assert!(catalog.shard_of(QueueId(3)).is_none());
+        assert!(catalog.shard_of(ResourceId(3)).is_none());
         assert_eq!(orders(&mut catalog).stream, 4, "IDs are never reused");
     }
 
@@ -473,7 +473,7 @@ mod tests {
         let row = set(&mut catalog, 6_000, row, 1).unwrap();
         let created: Vec<_> = row.queues.iter().map(|q| (q.queue, q.created_at)).collect();
         assert_eq!(created, [(4, 6_000), (6, 6_000)]);
-        assert_eq!(catalog.next_queue_id(), QueueId(8));
+        assert_eq!(catalog.next_queue_id(), ResourceId(8));
         for number in [6, 7] {
             let (stream, found) = catalog.stream_queue(number).unwrap();
             assert_eq!((stream.stream, found.queue), (row.stream, 6));

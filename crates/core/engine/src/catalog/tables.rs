@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 
 use super::{Catalog, Name, ids_after_name};
 use crate::effects::Effects;
@@ -100,7 +100,7 @@ impl Catalog {
             self.update_feeds(at, &old.feeds.clone(), &row.feeds, effects);
         }
         self.create_feed_streams(at, &mut row, effects);
-        effects.catalog_queues.push(QueueId(row.table));
+        effects.catalog_queues.push(ResourceId(row.table));
         self.tables.insert(row.clone());
         Ok(row)
     }
@@ -150,7 +150,7 @@ impl Catalog {
         self.update_feeds(at, &row.feeds.clone(), &[], effects);
         self.tables.remove(command.table);
         self.adjust_resource_counts(&[partition], false);
-        effects.catalog_queues.push(QueueId(command.table));
+        effects.catalog_queues.push(ResourceId(command.table));
         Ok(())
     }
 }

@@ -130,7 +130,7 @@ fn report(task: u64, partition: u32, moved: u64, finished: bool) -> proto::Updat
 fn create_queue_is_idempotent() {
     let mut harness = Harness::default();
     let row = harness.create("a", &[("DelaySeconds", "5")]).unwrap();
-    assert_eq!(harness.effects.catalog_queues, [QueueId(1)]);
+    assert_eq!(harness.effects.catalog_queues, [ResourceId(1)]);
     assert_eq!(
         harness.create("a", &[("DelaySeconds", "5"), ("VisibilityTimeout", "30")]),
         Ok(row.clone())
@@ -141,7 +141,7 @@ fn create_queue_is_idempotent() {
         harness.create("a", &[("DelaySeconds", "0")]),
         Err(CatalogError::ExistsWithOtherAttributes)
     );
-    assert_eq!(harness.catalog.next_queue_id(), QueueId(2));
+    assert_eq!(harness.catalog.next_queue_id(), ResourceId(2));
 }
 
 #[test]
@@ -295,7 +295,7 @@ fn dead_letter_sources_track_policy_changes_and_target_deletion() {
     let sources = |harness: &Harness, id| -> Vec<u64> {
         harness
             .catalog
-            .dead_letter_sources(QueueId(id))
+            .dead_letter_sources(ResourceId(id))
             .iter()
             .map(|row| row.queue)
             .collect()
@@ -307,15 +307,15 @@ fn dead_letter_sources_track_policy_changes_and_target_deletion() {
     assert_eq!(sources(&harness, 1), [2, 3]);
     harness.set(2, &[("RedrivePolicy", "")], 0).unwrap();
     assert_eq!(sources(&harness, 1), [3]);
-    let version = harness.catalog.queue(QueueId(3)).unwrap().version;
+    let version = harness.catalog.queue(ResourceId(3)).unwrap().version;
     harness.delete(1);
     assert_eq!(
         harness.effects.catalog_queues,
-        [QueueId(1), QueueId(3)],
+        [ResourceId(1), ResourceId(3)],
         "the source queue changes too"
     );
     assert_eq!(
-        harness.catalog.queue(QueueId(3)).unwrap().version,
+        harness.catalog.queue(ResourceId(3)).unwrap().version,
         version + 1
     );
     assert_eq!(harness.restored(), harness.catalog);
@@ -397,7 +397,7 @@ fn last_ten_move_tasks_are_retained_newest_first() {
     }
     let stored: Vec<u64> = harness
         .catalog
-        .move_tasks(QueueId(1))
+        .move_tasks(ResourceId(1))
         .iter()
         .map(|row| row.task)
         .collect();

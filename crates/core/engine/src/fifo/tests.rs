@@ -1,6 +1,6 @@
 //! FIFO queues, tested through the partition that holds them.
 
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 
 use crate::proto::{
     self, Claimed, DeleteResult, NewMessage, NewVisibility, QueueConfig, ReceiptRef,
@@ -158,7 +158,7 @@ impl Harness {
     }
 
     fn view(&self) -> QueueView {
-        self.partition.queue(QueueId(QUEUE)).unwrap()
+        self.partition.queue(ResourceId(QUEUE)).unwrap()
     }
 
     fn counts(&self) -> (u64, u64, u64) {
@@ -444,7 +444,7 @@ fn dead_lettering_unblocks_the_next_message() {
     assert_eq!((outbox.len(), outbox[0].position), (1, 1));
     assert_eq!(harness.delete(1, 1), DeleteResult::Deleted);
     assert!(
-        harness.partition.locate(QueueId(QUEUE), 1).is_some(),
+        harness.partition.locate(ResourceId(QUEUE), 1).is_some(),
         "the outbox pins the record"
     );
 }
@@ -473,7 +473,7 @@ fn moving_messages_out_preserves_group_order() {
     for group in ["a", "b", "a", "b"] {
         harness.send(group);
     }
-    let queue = QueueId(QUEUE);
+    let queue = ResourceId(QUEUE);
     assert_eq!(harness.partition.peek_ready(queue, 3), [1, 3, 2]);
     let moves = [3, 1, 3].map(|position| proto::Move {
         position,
@@ -520,7 +520,7 @@ fn moving_a_claimed_message_unblocks_its_group() {
             outcome::Kind::MoveOut(proto::MoveOutOutcome { moved })
         );
         assert_eq!(
-            harness.partition.peek_ready(QueueId(QUEUE), 9).len(),
+            harness.partition.peek_ready(ResourceId(QUEUE), 9).len(),
             claimable
         );
     }
@@ -534,7 +534,7 @@ fn waiting_list_includes_messages_of_blocked_groups() {
         harness.send(group);
     }
     assert_eq!(harness.receive(1), [1]);
-    let queue = QueueId(QUEUE);
+    let queue = ResourceId(QUEUE);
     let waiting = |harness: &Harness, from, max| -> Vec<(u64, u32)> {
         let found = harness.partition.waiting(queue, from, max).into_iter();
         found.map(|w| (w.position, w.receive_count)).collect()

@@ -2,7 +2,7 @@
 
 use std::ops::Bound;
 
-use levada_types::LogId;
+use levada_types::ResourceId;
 
 use super::Log;
 use crate::BlockRef;
@@ -13,7 +13,7 @@ pub struct Footprint<'a>(pub(crate) &'a Log);
 
 impl<'a> Footprint<'a> {
     /// The ID of the queue, shard or topic.
-    pub fn log(self) -> LogId {
+    pub fn log(self) -> ResourceId {
         self.0.queue
     }
 

@@ -2,7 +2,7 @@
 
 use super::*;
 
-const Q: QueueId = QueueId(3);
+const Q: ResourceId = ResourceId(3);
 
 fn millis(ms: u64) -> Timestamp {
     Timestamp::from_millis(ms)

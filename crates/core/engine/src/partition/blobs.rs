@@ -1,6 +1,6 @@
 //! Writes and reads the blobs of a partition's tables.
 
-use levada_types::QueueId;
+use levada_types::ResourceId;
 
 use super::Partition;
 use crate::effects::Effects;
@@ -20,7 +20,7 @@ impl Partition {
             .values()
             .map(|table| table.blobs.metadata_bytes)
             .sum();
-        let Some(table) = self.tables.get_mut(&QueueId(command.table)) else {
+        let Some(table) = self.tables.get_mut(&ResourceId(command.table)) else {
             return Err(self.misconfigured(command.table));
         };
         let failed = command
@@ -50,7 +50,7 @@ impl Partition {
 
     /// A page of a table's blobs, in key order.
     pub fn list_blobs(&self, request: &ListBlobs) -> BlobPage {
-        let id = QueueId(request.table);
+        let id = ResourceId(request.table);
         match self.tables.get(&id) {
             Some(table) => table.blobs.list(request),
             None => BlobPage {
@@ -64,7 +64,7 @@ impl Partition {
     }
 
     /// The size of a table's blobs, including metadata. Excludes deleted data that is retained for current readers.
-    pub fn blob_bytes(&self, table: QueueId) -> u64 {
+    pub fn blob_bytes(&self, table: ResourceId) -> u64 {
         let table = self.tables.get(&table);
         table.map_or(0, |table| {
             table.blobs.data_bytes + table.blobs.metadata_bytes

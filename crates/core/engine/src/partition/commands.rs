@@ -2,7 +2,7 @@
 
 use std::collections::btree_map::Entry;
 
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 
 use super::Partition;
 use super::queue::{Index, Queue};
@@ -36,7 +36,9 @@ impl Partition {
                 .with_queue(c.queue, 0, |queue, at| queue.purge(at, effects))
                 .map(|()| done_outcome()),
             command::Kind::ConfigureQueue(c) => self.configure_queue(c.config, effects),
-            command::Kind::DropQueue(c) => Ok(self.drop_queue(QueueId(c.queue), effects)),
+            command::Kind::DropResource(c) => {
+                Ok(self.drop_resource(ResourceId(c.resource), effects))
+            }
             // `apply` has already advanced the time.
             command::Kind::Tick(_) => Ok(done_outcome()),
             command::Kind::Deliver(c) => self.deliver(c, effects),
@@ -87,7 +89,7 @@ impl Partition {
         version: u64,
         f: impl FnOnce(&mut Queue, Timestamp) -> T,
     ) -> Result<T, Misconfigured> {
-        let id = QueueId(queue);
+        let id = ResourceId(queue);
         if version <= 1 {
             self.create_if_implicit(id);
         }
@@ -108,7 +110,7 @@ impl Partition {
 
     /// The outcome of a command for a queue that the partition does not have.
     pub(super) fn misconfigured(&self, queue: u64) -> Misconfigured {
-        let dropped = self.dropped.contains_key(&QueueId(queue));
+        let dropped = self.dropped.contains_key(&ResourceId(queue));
         Misconfigured {
             queue,
             have_version: 0,
@@ -148,7 +150,7 @@ impl Partition {
         effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let send = c.send.unwrap_or_default();
-        if let Some(queue) = self.queues.get(&QueueId(send.queue))
+        if let Some(queue) = self.queues.get(&ResourceId(send.queue))
             && queue.config.version >= send.config_version
             && !queue.config.deduplicate_by_group
             && let Index::Fifo(fifo) = &queue.index
@@ -189,12 +191,17 @@ impl Partition {
                 received.dead,
             )
         })?;
-        self.send_dead_letters(QueueId(c.queue), &dead, effects);
+        self.send_dead_letters(ResourceId(c.queue), &dead, effects);
         Ok(outcome::Kind::Receive(outcome))
     }
 
     /// Puts dead letters into the outboxes of the redrive target's partitions.
-    fn send_dead_letters(&mut self, source: QueueId, dead: &[DeadLetter], effects: &mut Effects) {
+    fn send_dead_letters(
+        &mut self,
+        source: ResourceId,
+        dead: &[DeadLetter],
+        effects: &mut Effects,
+    ) {
         if dead.is_empty() {
             return;
         }
@@ -220,7 +227,7 @@ impl Partition {
                     Timestamp::ZERO
                 },
             };
-            let target = QueueId(redrive.target_queue);
+            let target = ResourceId(redrive.target_queue);
             self.transfers
                 .push(to, target, (source, dead_letter.position), kind);
             effects.add_outbox_destination(to);
@@ -264,7 +271,7 @@ impl Partition {
     }
 
     fn resolve_claims(&mut self, c: &proto::ResolveClaims, effects: &mut Effects) -> outcome::Kind {
-        let id = QueueId(c.queue);
+        let id = ResourceId(c.queue);
         if let Some(queue) = self.stream_queue(c.queue) {
             self.resolve_stream_claims(queue, c, effects);
         } else if let Some(queue) = self.queues.get_mut(&id) {
@@ -282,7 +289,7 @@ impl Partition {
         let Some(config) = config else {
             return Ok(done_outcome());
         };
-        let id = QueueId(config.queue);
+        let id = ResourceId(config.queue);
         if self.is_other_resource_kind(id, Kind::Queue) || self.dropped.contains_key(&id) {
             return Err(self.misconfigured(id.0));
         }
@@ -313,7 +320,7 @@ impl Partition {
         c: proto::PutRecords,
         effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
-        let id = QueueId(c.log);
+        let id = ResourceId(c.log);
         let Some(shard) = self.shards.get_mut(&id) else {
             return Err(self.misconfigured(c.log));
         };
@@ -330,7 +337,7 @@ impl Partition {
         let Some(config) = config else {
             return Ok(done_outcome());
         };
-        let id = QueueId(config.log);
+        let id = ResourceId(config.log);
         if self.is_other_resource_kind(id, Kind::Shard) || self.dropped.contains_key(&id) {
             return Err(self.misconfigured(id.0));
         }
@@ -352,7 +359,7 @@ impl Partition {
     }
 
     /// Drops a queue, shard, table or topic with all its data and outbox items.
-    pub(super) fn drop_queue(&mut self, id: QueueId, effects: &mut Effects) -> outcome::Kind {
+    pub(super) fn drop_resource(&mut self, id: ResourceId, effects: &mut Effects) -> outcome::Kind {
         if let Some(mut shard) = self.shards.remove(&id) {
             if let Some(due) = shard.due {
                 self.due.remove(&(due, id));
@@ -397,7 +404,7 @@ impl Partition {
             if item.number <= self.transfers.applied_from(source) {
                 continue;
             }
-            let dropped = self.dropped.contains_key(&QueueId(item.queue));
+            let dropped = self.dropped.contains_key(&ResourceId(item.queue));
             let index = item.shared.checked_sub(1).map(|index| index as usize);
             let shared = index.and_then(|index| c.shared.get(index));
             if let Some(record) = shared.filter(|_| !dropped) {
@@ -405,7 +412,7 @@ impl Partition {
                 self.with_queue(item.queue, 0, |q, at| q.add_published(at, effects, record))?;
             } else if let Some(record) = item.record.filter(|_| !dropped) {
                 self.with_queue(item.queue, 0, |queue, at| {
-                    queue.deliver(at, effects, record, QueueId(item.source))
+                    queue.deliver(at, effects, record, ResourceId(item.source))
                 })?;
             }
             self.transfers.set_applied(source, item.number);
@@ -441,7 +448,7 @@ impl Partition {
         c: MoveOut,
         effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
-        let source = QueueId(c.queue);
+        let source = ResourceId(c.queue);
         let taken: Vec<_> = self.with_queue(c.queue, 0, |queue, at| {
             let taken = c
                 .moves
@@ -461,7 +468,7 @@ impl Partition {
                 message_id: m.new_message_id,
             };
             self.transfers
-                .push(to, QueueId(m.to_queue), (source, m.position), kind);
+                .push(to, ResourceId(m.to_queue), (source, m.position), kind);
             effects.add_outbox_destination(to);
         }
         Ok(outcome::Kind::MoveOut(MoveOutOutcome { moved }))
@@ -487,12 +494,12 @@ impl Partition {
         let moved = removals.len() as u32;
         for removal in removals.into_iter().filter(|r| r.to_queue != 0) {
             let to = PartitionId(removal.to_partition);
-            let from = (QueueId(c.queue), removal.position);
+            let from = (ResourceId(c.queue), removal.position);
             let kind = OutboxKind::Move {
                 message_id: removal.new_message_id,
             };
             self.transfers
-                .push(to, QueueId(removal.to_queue), from, kind);
+                .push(to, ResourceId(removal.to_queue), from, kind);
             effects.add_outbox_destination(to);
         }
         Ok(outcome::Kind::MoveOut(MoveOutOutcome { moved }))

@@ -4,7 +4,7 @@
 //! A new queue's positions start after those of all removed queues, so an old receipt or block never matches a new
 //! message.
 
-use levada_types::{QueueId, limits};
+use levada_types::{ResourceId, limits};
 
 use super::Partition;
 use super::queue::Queue;
@@ -13,7 +13,7 @@ use crate::proto::QueueConfig;
 
 impl Partition {
     /// Creates an empty queue, if `id` refers to a subscription's on-demand delivery queue that has not been dropped.
-    pub(super) fn new_implicit_queue(&self, id: QueueId) -> Option<Queue> {
+    pub(super) fn new_implicit_queue(&self, id: ResourceId) -> Option<Queue> {
         id.subscription()?;
         if self.dropped.contains_key(&id) {
             return None;
@@ -34,14 +34,14 @@ impl Partition {
         Some(queue)
     }
 
-    pub(super) fn create_if_implicit(&mut self, id: QueueId) {
+    pub(super) fn create_if_implicit(&mut self, id: ResourceId) {
         if id.subscription().is_some() && !self.queues.contains_key(&id) {
             self.queues
                 .extend(self.new_implicit_queue(id).map(|queue| (id, queue)));
         }
     }
 
-    pub(super) fn remove_implicit_queue_if_empty(&mut self, id: QueueId) {
+    pub(super) fn remove_implicit_queue_if_empty(&mut self, id: ResourceId) {
         let is_empty = |queue: &Queue| queue.log.live_lower_bound() == queue.log.next_position();
         if id.subscription().is_some()
             && self.queues.get(&id).is_some_and(is_empty)

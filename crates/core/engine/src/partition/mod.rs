@@ -20,7 +20,7 @@ mod usage;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use levada_types::{LogId, PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 
 use crate::catalog::Catalog;
 use crate::effects::Effects;
@@ -47,23 +47,23 @@ pub struct Partition {
     /// The timestamp of the last command. It never decreases.
     at: Timestamp,
     format: Format,
-    queues: BTreeMap<QueueId, Queue>,
+    queues: BTreeMap<ResourceId, Queue>,
     /// The first log position of the next on-demand delivery queue (see `implicit.rs`); 0 until one has been removed.
     implicit_queue_start: u64,
     /// Stream shards. Queues, shards, tables and topics share one ID space.
-    shards: BTreeMap<LogId, Shard>,
+    shards: BTreeMap<ResourceId, Shard>,
     /// Tables and blob stores.
-    tables: BTreeMap<QueueId, Table>,
+    tables: BTreeMap<ResourceId, Table>,
     /// Topic partitions.
-    topics: BTreeMap<LogId, Topic>,
+    topics: BTreeMap<ResourceId, Topic>,
     transactions: Transactions,
     /// For each stream queue (a queue that reads a stream), its shards in this partition. Mirrors `Shard::queues`.
-    stream_queues: BTreeMap<u64, BTreeSet<LogId>>,
+    stream_queues: BTreeMap<u64, BTreeSet<ResourceId>>,
     /// Queues, shards and topics by their next deadline, such as a visibility timeout. Mirrors the `due` field of each.
-    due: BTreeSet<(Timestamp, LogId)>,
-    dropped: BTreeMap<QueueId, Timestamp>,
+    due: BTreeSet<(Timestamp, ResourceId)>,
+    dropped: BTreeMap<ResourceId, Timestamp>,
     /// The entries of `dropped`, ordered by time for expiry.
-    dropped_order: BTreeSet<(Timestamp, QueueId)>,
+    dropped_order: BTreeSet<(Timestamp, ResourceId)>,
     transfers: Transfers,
     deletions: Deletions,
     proposal_dedup: ProposalDedup,
@@ -147,8 +147,8 @@ impl Partition {
         };
         for claimed in &mut received.claimed {
             let log = match claimed.log {
-                0 => self.queues.get(&QueueId(receive.queue)).map(|q| &q.log),
-                shard => self.shards.get(&QueueId(shard)).map(|s| &s.log),
+                0 => self.queues.get(&ResourceId(receive.queue)).map(|q| &q.log),
+                shard => self.shards.get(&ResourceId(shard)).map(|s| &s.log),
             };
             claimed.record = log.and_then(|log| log.record(claimed.position));
         }
@@ -171,7 +171,7 @@ impl Partition {
             return;
         }
         // Each log is advanced only once, even if it is immediately due again.
-        let due: Vec<LogId> = self
+        let due: Vec<ResourceId> = self
             .due
             .iter()
             .take_while(|(at, _)| *at <= self.at)
@@ -192,7 +192,7 @@ impl Partition {
 
     /// Updates the next deadline of a queue, shard or topic that has changed. Removes an on-demand delivery queue that
     /// has become empty.
-    fn reschedule(&mut self, log: LogId) {
+    fn reschedule(&mut self, log: ResourceId) {
         self.remove_implicit_queue_if_empty(log);
         let (after, before) = if let Some(queue) = self.queues.get_mut(&log) {
             (queue.next_due(), &mut queue.due)
@@ -220,12 +220,15 @@ pub(crate) mod tests {
     //! Access to a partition's queues, for the unit tests of other modules.
 
     use super::queue::Index;
-    use super::{Partition, QueueId};
+    use super::{Partition, ResourceId};
     use crate::log::Log;
     use crate::standard::StandardQueue;
 
     /// The index and the log of a standard queue.
-    pub(crate) fn standard_queue(partition: &Partition, queue: QueueId) -> (&StandardQueue, &Log) {
+    pub(crate) fn standard_queue(
+        partition: &Partition,
+        queue: ResourceId,
+    ) -> (&StandardQueue, &Log) {
         match &partition.queues[&queue] {
             super::Queue {
                 index: Index::Standard(index),

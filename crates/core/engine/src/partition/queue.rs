@@ -1,6 +1,6 @@
 //! A queue partition: its configuration, its log, and a standard or FIFO index.
 
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 
 use crate::command_context::{CommandContext, ReceiveResult};
 use crate::effects::Effects;
@@ -47,7 +47,7 @@ pub(super) use index;
 /// Calls a method of the index with a `CommandContext` built from the queue's other fields.
 macro_rules! with_context {
     ($self:ident, $at:expr, $effects:expr, $method:ident($($arg:expr),*)) => {{
-        let queue = QueueId($self.config.queue);
+        let queue = ResourceId($self.config.queue);
         let context = &mut CommandContext {
             at: $at,
             format: $self.format,
@@ -62,7 +62,7 @@ macro_rules! with_context {
 
 impl Queue {
     pub(super) fn new(config: QueueConfig, format: Format) -> Self {
-        let log = Log::new(QueueId(config.queue));
+        let log = Log::new(ResourceId(config.queue));
         let index = if config.fifo {
             Index::Fifo(Box::default())
         } else {
@@ -92,7 +92,7 @@ impl Queue {
         at: Timestamp,
         effects: &mut Effects,
         mut record: Record,
-        source: QueueId,
+        source: ResourceId,
     ) {
         let cause = match record.dead_letter_source {
             0 => ArrivalCause::Moved(source),

@@ -1,6 +1,6 @@
 //! Cheap read-only queries of a partition, served by its leader.
 
-use levada_types::{LogId, PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 
 use super::Partition;
 use super::queue::Index;
@@ -27,13 +27,13 @@ impl Partition {
     }
 
     /// The state of a queue in this partition; `None` if the queue is not stored here.
-    pub fn queue(&self, queue: QueueId) -> Option<QueueView> {
+    pub fn queue(&self, queue: ResourceId) -> Option<QueueView> {
         self.queues.get(&queue).map(|q| q.view())
     }
 
     /// Like `queue`, but also finds a stream queue, its dead-letter queue, or a subscription's delivery queue that is
     /// not created yet.
-    pub fn view_any_queue(&self, queue: QueueId) -> Option<QueueView> {
+    pub fn view_any_queue(&self, queue: ResourceId) -> Option<QueueView> {
         let on_stream = self.stream_queue(queue.0);
         let view = on_stream.map(|found| self.view_stream_queue(found));
         view.or_else(|| self.queue(queue))
@@ -41,43 +41,43 @@ impl Partition {
     }
 
     /// Whether the partition dropped this queue within the last day.
-    pub fn was_dropped(&self, queue: QueueId) -> bool {
+    pub fn was_dropped(&self, queue: ResourceId) -> bool {
         self.dropped.contains_key(&queue)
     }
 
     /// The state of a shard; `None` if it is not in this partition.
-    pub fn shard(&self, log: LogId) -> Option<ShardView> {
+    pub fn shard(&self, log: ResourceId) -> Option<ShardView> {
         self.shards.get(&log).map(|shard| shard.view())
     }
 
     /// The IDs of all shards in this partition, in order.
-    pub fn shards(&self) -> impl Iterator<Item = LogId> + '_ {
+    pub fn shards(&self) -> impl Iterator<Item = ResourceId> + '_ {
         self.shards.keys().copied()
     }
 
     /// For each stream queue and each local shard that it reads: the queue's ID, and the number of the shard's records
     /// that expired before the queue acknowledged them.
-    pub fn expired_in_stream_queues(&self) -> impl Iterator<Item = (QueueId, u64)> + '_ {
+    pub fn expired_in_stream_queues(&self) -> impl Iterator<Item = (ResourceId, u64)> + '_ {
         let queues = self.shards.values().flat_map(|shard| &shard.queues);
-        queues.map(|(number, queue)| (QueueId(*number), queue.expired_count()))
+        queues.map(|(number, queue)| (ResourceId(*number), queue.expired_count()))
     }
 
     /// The state of a topic's message archive, which is read like a shard; `None` if the topic is not stored here.
-    pub fn archive(&self, topic: LogId) -> Option<ShardView> {
+    pub fn archive(&self, topic: ResourceId) -> Option<ShardView> {
         self.topics.get(&topic).map(|topic| topic.view())
     }
 
     /// The state of a log that can be read by position: a shard or a topic's archive.
-    pub fn shard_or_archive(&self, log: LogId) -> Option<ShardView> {
+    pub fn shard_or_archive(&self, log: ResourceId) -> Option<ShardView> {
         self.shard(log).or_else(|| self.archive(log))
     }
 
-    fn shard_or_archive_log(&self, log: LogId) -> Option<&Log> {
+    fn shard_or_archive_log(&self, log: ResourceId) -> Option<&Log> {
         let shard = self.shards.get(&log).map(|shard| &shard.log);
         shard.or_else(|| Some(&self.topics.get(&log)?.log))
     }
 
-    fn resource_log(&self, log: LogId) -> Option<&Log> {
+    fn resource_log(&self, log: ResourceId) -> Option<&Log> {
         let queue = self.queues.get(&log).map(|queue| &queue.log);
         queue
             .or_else(|| self.shard_or_archive_log(log))
@@ -89,7 +89,7 @@ impl Partition {
     /// returned). `position` must not be before the trim horizon.
     pub fn shard_slice(
         &self,
-        log: LogId,
+        log: ResourceId,
         position: u64,
         max: usize,
         bytes_max: usize,
@@ -111,12 +111,12 @@ impl Partition {
 
     /// Bounds for the position of the first record of a shard or an archive that arrived at `at` or later; see
     /// `Log::position_bounds_at`.
-    pub fn position_bounds_at(&self, log: LogId, at: Timestamp) -> Option<(u64, u64)> {
+    pub fn position_bounds_at(&self, log: ResourceId, at: Timestamp) -> Option<(u64, u64)> {
         Some(self.shard_or_archive_log(log)?.position_bounds_at(at))
     }
 
     /// The IDs of all queues in this partition, in order.
-    pub fn queues(&self) -> impl Iterator<Item = QueueId> + '_ {
+    pub fn queues(&self) -> impl Iterator<Item = ResourceId> + '_ {
         self.queues.keys().copied()
     }
 
@@ -127,12 +127,12 @@ impl Partition {
     }
 
     /// The location of a message's payload; `None` if it is known to be deleted, or is in a [`Self::tiered_object`].
-    pub fn locate(&self, queue: QueueId, position: u64) -> Option<Location> {
+    pub fn locate(&self, queue: ResourceId, position: u64) -> Option<Location> {
         self.resource_log(queue)?.locate(position)
     }
 
     /// Positions of up to `max` ready messages, in the order in which they should be moved.
-    pub fn peek_ready(&self, queue: QueueId, max: usize) -> Vec<u64> {
+    pub fn peek_ready(&self, queue: ResourceId, max: usize) -> Vec<u64> {
         self.queues
             .get(&queue)
             .map_or_else(Vec::new, |q| q.peek_ready(max))
@@ -141,7 +141,7 @@ impl Partition {
     /// Up to `max` ready messages of a queue, starting at `from`. They are in position order, which approximates send
     /// order and not delivery order. Empty if the queue is not stored here. Reads only the index; see `locate` for
     /// payloads.
-    pub fn waiting(&self, queue: QueueId, from: u64, max: usize) -> Vec<MessageView> {
+    pub fn waiting(&self, queue: ResourceId, from: u64, max: usize) -> Vec<MessageView> {
         self.queues
             .get(&queue)
             .map_or_else(Vec::new, |queue| queue.waiting(from, max))
@@ -150,7 +150,7 @@ impl Partition {
     /// Up to `max` messages of a queue whose state matches `selection`, in position order, starting at `from`.
     pub fn select(
         &self,
-        queue: QueueId,
+        queue: ResourceId,
         selection: Selection,
         from: u64,
         max: usize,
@@ -161,7 +161,7 @@ impl Partition {
     }
 
     /// The position of the first in-flight message of a FIFO group.
-    pub fn first_in_flight(&self, queue: QueueId, group: &str) -> Option<u64> {
+    pub fn first_in_flight(&self, queue: ResourceId, group: &str) -> Option<u64> {
         match &self.queues.get(&queue)?.index {
             Index::Fifo(fifo) => fifo.first_in_flight(group),
             Index::Standard(_) => None,

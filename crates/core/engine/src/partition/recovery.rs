@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use levada_types::{LogId, PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 
 use super::Partition;
 use crate::{BlockRef, Catalog, Effects, SealedBlock};
@@ -33,10 +33,10 @@ pub enum Inconsistency {
         count: u64,
     },
     /// A resource is newer than the catalog. Its name and account are unknown, so it was dropped.
-    Orphaned(LogId),
+    Orphaned(ResourceId),
     /// A resource was deleted or reconfigured after the catalog was captured, and was reverted to the catalog's
     /// configuration.
-    Reverted(LogId),
+    Reverted(ResourceId),
 }
 
 impl Partition {
@@ -67,7 +67,7 @@ impl Partition {
         }
         // Reserves the IDs of orphaned resources, so that a new resource cannot inherit their tombstones or pending
         // transfers.
-        catalog.reserve_ids_through(highest.unwrap_or(QueueId(0)));
+        catalog.reserve_ids_through(highest.unwrap_or(ResourceId(0)));
         if let Some(owner) = partitions.iter_mut().find(|p| p.id == PartitionId::CATALOG) {
             owner.catalog = Some(catalog);
         }
@@ -105,7 +105,7 @@ impl Partition {
         if let Some(catalog) = partitions.iter_mut().find_map(|p| p.catalog.as_mut()) {
             catalog.start_epoch(now, &shard_ends);
             // A recreated queue must not accept the receipt handles of one that was created after the backup.
-            catalog.reserve_ids_through(QueueId(first));
+            catalog.reserve_ids_through(ResourceId(first));
         }
         sealed
     }
@@ -163,7 +163,7 @@ impl Partition {
     }
 
     /// The highest resource id that the partition refers to.
-    fn highest_resource_id(&self) -> Option<LogId> {
+    fn highest_resource_id(&self) -> Option<ResourceId> {
         let destinations = self.outbox_destinations().into_iter();
         let items = destinations.flat_map(|to| self.outbox(to, usize::MAX));
         let ids = self
@@ -171,7 +171,7 @@ impl Partition {
             .into_iter()
             .chain(self.dropped.keys().copied());
         ids.chain(items.map(|item| item.to_queue))
-            .map(QueueId::assigned)
+            .map(ResourceId::assigned)
             .max()
     }
 
@@ -184,7 +184,7 @@ impl Partition {
     ) -> Vec<Inconsistency> {
         let mut found = Vec::new();
         let desired = catalog.resource_ids_in(self.id);
-        let is_subscribed = |id: &QueueId| catalog.implicit_queue(*id).is_some();
+        let is_subscribed = |id: &ResourceId| catalog.implicit_queue(*id).is_some();
         // The catalog may predate an Unsubscribe, so remove the tombstones of delivery queues whose subscriptions it
         // still has.
         self.dropped.retain(|id, _| !is_subscribed(id));
@@ -195,7 +195,7 @@ impl Partition {
             .filter(|id| !is_subscribed(id))
         {
             found.extend((!catalog.is_deleted(*id)).then_some(Inconsistency::Orphaned(*id)));
-            self.drop_queue(*id, &mut Effects::default());
+            self.drop_resource(*id, &mut Effects::default());
         }
         for id in desired {
             let (version, was_dropped) = (self.config_version_of(id), self.was_dropped(id));
@@ -206,7 +206,7 @@ impl Partition {
             {
                 // An uncommitted catalog entry gave the id to a resource of another kind.
                 found.push(Inconsistency::Orphaned(id));
-                self.drop_queue(id, &mut Effects::default());
+                self.drop_resource(id, &mut Effects::default());
                 self.force_configuration(catalog, id);
             } else if was_dropped || version > self.config_version_of(id) {
                 found.push(Inconsistency::Reverted(id));
@@ -225,7 +225,7 @@ impl Partition {
     }
 
     /// Applies the catalog's configuration, even if the partition has a later one.
-    fn force_configuration(&mut self, catalog: &Catalog, id: LogId) {
+    fn force_configuration(&mut self, catalog: &Catalog, id: ResourceId) {
         if let Some(at) = self.dropped.remove(&id) {
             self.dropped_order.remove(&(at, id));
         }

@@ -1,7 +1,7 @@
 //! Encodes a partition as snapshot rows, and restores it.
 
 use bytes::Bytes;
-use levada_types::{LogId, PartitionId, QueueId};
+use levada_types::{PartitionId, ResourceId};
 use prost::Message;
 
 use super::Partition;
@@ -124,7 +124,7 @@ impl Partition {
             Table::Header => Err(RestoreError::Format),
             Table::Proposer | Table::Outcome => self.proposal_dedup.load(table, key, value),
             Table::Dropped => {
-                let id = QueueId(u64::from_be_bytes(key_field(key, 0, "dropped queue")?));
+                let id = ResourceId(u64::from_be_bytes(key_field(key, 0, "dropped queue")?));
                 let at = Reader::new(value, "dropped queue").time()?;
                 self.dropped.insert(id, at);
                 self.dropped_order.insert((at, id));
@@ -145,7 +145,7 @@ impl Partition {
     }
 
     fn load_queue_row(&mut self, key: &[u8], value: &Bytes) -> Result<(), RestoreError> {
-        let id = QueueId(u64::from_be_bytes(key_field(key, 0, "queue")?));
+        let id = ResourceId(u64::from_be_bytes(key_field(key, 0, "queue")?));
         let [section] = key_field(key, 8, "queue")?;
         let suffix = u64::from_be_bytes(key_field(key, 9, "queue")?);
         if section == SECTION_CONFIG {
@@ -202,7 +202,7 @@ impl Partition {
     }
 
     fn load_topic_row(&mut self, key: &[u8], value: &Bytes) -> Result<(), RestoreError> {
-        let id = QueueId(u64::from_be_bytes(key_field(key, 0, "topic")?));
+        let id = ResourceId(u64::from_be_bytes(key_field(key, 0, "topic")?));
         let [section] = key_field(key, 8, "topic")?;
         let suffix = u64::from_be_bytes(key_field(key, 9, "topic")?);
         if section == topic::SECTION_CONFIG {
@@ -232,21 +232,21 @@ impl Partition {
         for table in self.tables.values_mut() {
             table.blobs.log.finish_load()?;
         }
-        let ids: Vec<LogId> = self.topics.keys().copied().collect();
+        let ids: Vec<ResourceId> = self.topics.keys().copied().collect();
         for id in ids {
             if let Some(topic) = self.topics.get_mut(&id) {
                 topic.finish_load()?;
             }
             self.reschedule(id);
         }
-        let ids: Vec<QueueId> = self.queues.keys().copied().collect();
+        let ids: Vec<ResourceId> = self.queues.keys().copied().collect();
         for id in ids {
             if let Some(queue) = self.queues.get_mut(&id) {
                 queue.log.finish_load()?;
             }
             self.reschedule(id);
         }
-        let ids: Vec<LogId> = self.shards.keys().copied().collect();
+        let ids: Vec<ResourceId> = self.shards.keys().copied().collect();
         for id in ids {
             if let Some(shard) = self.shards.get_mut(&id) {
                 shard.log.finish_load()?;

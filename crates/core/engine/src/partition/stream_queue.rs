@@ -1,7 +1,7 @@
 //! Applies commands to stream queues. A stream queue has state in each shard that it reads, and this module dispatches
 //! to the shards in this partition.
 
-use levada_types::{LogId, QueueId};
+use levada_types::ResourceId;
 
 use super::Partition;
 use crate::effects::Effects;
@@ -216,20 +216,20 @@ impl Partition {
         log: u64,
         run: impl FnOnce(&mut Shard) -> Option<T>,
     ) -> Option<T> {
-        let log = QueueId(log);
+        let log = ResourceId(log);
         let logs = self.stream_queues.get(&queue.number)?;
         let result = run(self.shards.get_mut(&log).filter(|_| logs.contains(&log))?);
         self.reschedule(log);
         result
     }
 
-    fn shard_logs(&self, queue: StreamQueue) -> Vec<LogId> {
+    fn shard_logs(&self, queue: StreamQueue) -> Vec<ResourceId> {
         let logs = self.stream_queues.get(&queue.number);
         logs.into_iter().flatten().copied().collect()
     }
 
     /// Updates `stream_queues` after a shard was created, changed or dropped.
-    pub(super) fn index_stream_queues(&mut self, log: LogId) {
+    pub(super) fn index_stream_queues(&mut self, log: ResourceId) {
         let shard = self.shards.get(&log);
         let has = |number: &u64| shard.is_some_and(|shard| shard.queues.contains_key(number));
         self.stream_queues.retain(|number, logs| {

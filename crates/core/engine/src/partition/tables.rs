@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use levada_types::limits::PARTITION_TABLES_BYTES_MAX;
 
 use super::Partition;
@@ -24,14 +24,14 @@ impl Partition {
         let Some(config) = config else {
             return Ok(outcome::Kind::Done(Done {}));
         };
-        let id = QueueId(config.table);
+        let id = ResourceId(config.table);
         if self.is_other_resource_kind(id, Kind::Table) || self.dropped.contains_key(&id) {
             return Err(self.misconfigured(id.0));
         }
         // Create each change feed's shard now, because the table's first write can arrive before the catalog configures
         // that shard.
         for feed in &config.feeds {
-            let log = QueueId(feed.log);
+            let log = ResourceId(feed.log);
             if log != id
                 && !self.is_other_resource_kind(log, Kind::Shard)
                 && !self.dropped.contains_key(&log)
@@ -74,7 +74,7 @@ impl Partition {
             }
         }
         let mut results = Vec::with_capacity(c.writes.len());
-        let mut changes: Vec<(QueueId, Change)> = Vec::with_capacity(c.writes.len());
+        let mut changes: Vec<(ResourceId, Change)> = Vec::with_capacity(c.writes.len());
         let mut growth = 0_i64;
         for write in &c.writes {
             let table = self.table_at_version(write.table, write.version)?;
@@ -82,7 +82,7 @@ impl Partition {
                 Ok(change) => {
                     growth = growth.saturating_add(change.growth());
                     results.push(change.result());
-                    changes.push((QueueId(write.table), change));
+                    changes.push((ResourceId(write.table), change));
                 }
                 Err(error) => results.push(error),
             }
@@ -116,9 +116,9 @@ impl Partition {
             let records = table.feed_records(&change, &c.trace);
             table.apply(change);
             for (log, record) in records {
-                if let Some(shard) = self.shards.get_mut(&QueueId(log)) {
+                if let Some(shard) = self.shards.get_mut(&ResourceId(log)) {
                     shard.put(self.at, vec![record], Vec::new(), effects);
-                    self.reschedule(QueueId(log));
+                    self.reschedule(ResourceId(log));
                 }
             }
         }
@@ -131,7 +131,7 @@ impl Partition {
 
     /// The table, if its configuration has at least this version.
     fn table_at_version(&self, table: u64, version: u64) -> Result<&Table, Misconfigured> {
-        match self.tables.get(&QueueId(table)) {
+        match self.tables.get(&ResourceId(table)) {
             Some(found) if found.config.version >= version => Ok(found),
             Some(found) => Err(Misconfigured {
                 queue: table,
@@ -143,22 +143,22 @@ impl Partition {
     }
 
     /// The version of a table's configuration; `None` if the table is not in this partition.
-    pub fn table_version(&self, table: QueueId) -> Option<u64> {
+    pub fn table_version(&self, table: ResourceId) -> Option<u64> {
         Some(self.tables.get(&table)?.config.version)
     }
 
     /// A counter that increases with each write to a table. It is not stored, and differs between replicas.
-    pub fn table_writes(&self, table: QueueId) -> Option<u64> {
+    pub fn table_writes(&self, table: ResourceId) -> Option<u64> {
         Some(self.tables.get(&table)?.local_writes)
     }
 
     /// The IDs of all tables in this partition, in order.
-    pub fn tables(&self) -> impl Iterator<Item = QueueId> + '_ {
+    pub fn tables(&self) -> impl Iterator<Item = ResourceId> + '_ {
         self.tables.keys().copied()
     }
 
     /// The item count and size of a table.
-    pub fn table_size(&self, table: QueueId) -> TableSizeReply {
+    pub fn table_size(&self, table: ResourceId) -> TableSizeReply {
         let table = self.tables.get(&table);
         TableSizeReply {
             items: table.map_or(0, |table| table.len() as u64),

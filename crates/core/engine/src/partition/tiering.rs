@@ -1,6 +1,6 @@
 //! Tiered storage in a partition: commands, reads, and the offline changes that a restore from backup makes.
 
-use levada_types::{LogId, QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 
 use super::Partition;
 use crate::effects::Effects;
@@ -14,7 +14,10 @@ impl Partition {
     pub(super) fn start_upload(&mut self, c: &StartUpload) -> Result<outcome::Kind, Misconfigured> {
         let object = c.object.unwrap_or_default();
         let rejected = self.misconfigured(object.log);
-        let shard = self.shards.get_mut(&QueueId(object.log)).ok_or(rejected)?;
+        let shard = self
+            .shards
+            .get_mut(&ResourceId(object.log))
+            .ok_or(rejected)?;
         let key = ObjectKey::try_from(&c.key[..]).ok();
         let is_valid = self.format.has_tiering()
             && object.partition == self.id.0
@@ -40,7 +43,7 @@ impl Partition {
         effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
         let rejected = self.misconfigured(c.log);
-        let shard = self.shards.get_mut(&QueueId(c.log)).ok_or(rejected)?;
+        let shard = self.shards.get_mut(&ResourceId(c.log)).ok_or(rejected)?;
         let object = shard
             .tier
             .pending
@@ -62,30 +65,30 @@ impl Partition {
     }
 
     /// The object that holds a position of a shard.
-    pub fn tiered_object(&self, log: LogId, position: u64) -> Option<TieredObject> {
+    pub fn tiered_object(&self, log: ResourceId, position: u64) -> Option<TieredObject> {
         let object = self.shards.get(&log)?.tier.objects.at_or_after(position)?;
         (object.first <= position).then_some(object)
     }
 
     /// The total size of a shard's objects in the object store.
-    pub fn tiered_bytes(&self, log: LogId) -> u64 {
+    pub fn tiered_bytes(&self, log: ResourceId) -> u64 {
         self.shards
             .get(&log)
             .map_or(0, |shard| shard.tier.objects.bytes())
     }
 
     /// The encryption key of a shard's objects.
-    pub fn object_key(&self, log: LogId) -> Option<ObjectKey> {
+    pub fn object_key(&self, log: ResourceId) -> Option<ObjectKey> {
         self.shards.get(&log)?.tier.key
     }
 
     /// The upload that was started for a shard, and neither completed nor abandoned.
-    pub fn pending_upload(&self, log: LogId) -> Option<TieredObject> {
+    pub fn pending_upload(&self, log: ResourceId) -> Option<TieredObject> {
         self.shards.get(&log)?.tier.pending
     }
 
     /// The blocks of a shard, oldest first: the first position of each, and the minute in which its last record arrived.
-    pub fn shard_blocks(&self, log: LogId) -> impl Iterator<Item = (u64, Timestamp)> + '_ {
+    pub fn shard_blocks(&self, log: ResourceId) -> impl Iterator<Item = (u64, Timestamp)> + '_ {
         self.shards.get(&log).into_iter().flat_map(|shard| {
             let extents = shard.log.block_extents();
             extents.map(|(first, last)| {
@@ -150,7 +153,7 @@ impl Partition {
 
     /// Expires the records of an object that was deleted during the backup, and all earlier records of its shard.
     pub fn expire_object(&mut self, object: &TieredObject) {
-        let log = QueueId(object.log);
+        let log = ResourceId(object.log);
         let found = self.tiered_object(log, object.first);
         if let Some((shard, object)) = self.shards.get_mut(&log).zip(found) {
             let effects = &mut Effects::default();
@@ -164,7 +167,7 @@ impl Partition {
     /// Replaces a shard's oldest object with blocks, given by their first and last positions. The caller stores the
     /// blocks, and repeats this for all of the shard's objects.
     pub fn replace_object_with_blocks(&mut self, object: &TieredObject, blocks: &[(u64, u64)]) {
-        if let Some(shard) = self.shards.get_mut(&QueueId(object.log)) {
+        if let Some(shard) = self.shards.get_mut(&ResourceId(object.log)) {
             shard.tier.pending = None;
             shard.tier.objects.pop_before(object.last + 1);
             for (first, last) in blocks {

@@ -2,7 +2,7 @@
 
 use std::collections::btree_map::Entry;
 
-use levada_types::QueueId;
+use levada_types::ResourceId;
 
 use super::Partition;
 use crate::effects::Effects;
@@ -22,7 +22,7 @@ impl Partition {
         let Some(config) = config else {
             return Ok(outcome::Kind::Done(Done {}));
         };
-        let id = QueueId(config.topic);
+        let id = ResourceId(config.topic);
         if self.is_other_resource_kind(id, Kind::Topic) || self.dropped.contains_key(&id) {
             return Err(self.misconfigured(id.0));
         }
@@ -42,7 +42,7 @@ impl Partition {
         c: Publish,
         effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
-        let id = QueueId(c.topic);
+        let id = ResourceId(c.topic);
         let at = self.at;
         let respond = |status: PublishStatus, published| {
             outcome::Kind::Publish(PublishOutcome {
@@ -94,7 +94,7 @@ impl Partition {
         c: ContinueFanOut,
         effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
-        let id = QueueId(c.topic);
+        let id = ResourceId(c.topic);
         let Some(topic) = self.topics.get_mut(&id) else {
             return Err(self.misconfigured(c.topic));
         };
@@ -118,7 +118,7 @@ impl Partition {
     }
 
     /// For each topic with unfinished fan-outs: the topic's ID, its oldest unfinished fan-out, and how many it has.
-    pub fn fan_outs(&self) -> impl Iterator<Item = (QueueId, FanOut, usize)> + '_ {
+    pub fn fan_outs(&self) -> impl Iterator<Item = (ResourceId, FanOut, usize)> + '_ {
         self.topics.iter().filter_map(|(id, topic)| {
             Some((*id, *topic.fan_outs.values().next()?, topic.fan_outs.len()))
         })
@@ -129,7 +129,7 @@ impl Partition {
         c: Replay,
         effects: &mut Effects,
     ) -> Result<outcome::Kind, Misconfigured> {
-        let Some(topic) = self.topics.get_mut(&QueueId(c.topic)) else {
+        let Some(topic) = self.topics.get_mut(&ResourceId(c.topic)) else {
             return Err(self.misconfigured(c.topic));
         };
         let out = &mut OutboxContext {
@@ -141,7 +141,7 @@ impl Partition {
 
     /// Whether the ID is used by a resource that is not of this `kind`, or by a subscription's on-demand delivery
     /// queue.
-    pub(super) fn is_other_resource_kind(&self, id: QueueId, kind: Kind) -> bool {
+    pub(super) fn is_other_resource_kind(&self, id: ResourceId, kind: Kind) -> bool {
         id.subscription().is_some()
             || (kind != Kind::Queue && self.queues.contains_key(&id))
             || (kind != Kind::Shard && self.shards.contains_key(&id))
@@ -150,17 +150,17 @@ impl Partition {
     }
 
     /// The version of a topic's configuration; `None` if the topic is not in this partition.
-    pub fn topic_version(&self, topic: QueueId) -> Option<u64> {
+    pub fn topic_version(&self, topic: ResourceId) -> Option<u64> {
         Some(self.topics.get(&topic)?.config.version)
     }
 
     /// The IDs of all topics in this partition, in order.
-    pub fn topics(&self) -> impl Iterator<Item = QueueId> + '_ {
+    pub fn topics(&self) -> impl Iterator<Item = ResourceId> + '_ {
         self.topics.keys().copied()
     }
 
     /// The progress of a subscription's latest archive replay; `None` if there was none, or it was removed.
-    pub fn replay_of(&self, topic: QueueId, subscription: u64) -> Option<ReplayOutcome> {
+    pub fn replay_of(&self, topic: ResourceId, subscription: u64) -> Option<ReplayOutcome> {
         self.topics.get(&topic)?.replay_of(subscription)
     }
 }

@@ -1,6 +1,6 @@
 //! Reads from which storage usage and message rates are computed.
 
-use levada_types::{LogId, QueueId};
+use levada_types::ResourceId;
 
 use super::Partition;
 use crate::log::Footprint;
@@ -17,19 +17,19 @@ impl Partition {
     }
 
     /// The bytes that compression saves on a shard's unexpired records, including tiered ones.
-    pub fn saved_bytes(&self, log: LogId) -> u64 {
+    pub fn saved_bytes(&self, log: ResourceId) -> u64 {
         self.shards
             .get(&log)
             .map_or(0, |shard| shard.savings.total())
     }
 
     /// The storage footprint of one queue.
-    pub fn queue_footprint(&self, queue: QueueId) -> Option<Footprint<'_>> {
+    pub fn queue_footprint(&self, queue: ResourceId) -> Option<Footprint<'_>> {
         self.queues.get(&queue).map(|queue| Footprint(&queue.log))
     }
 
     /// The number of records that each queue and topic has ever stored here.
-    pub fn records_appended(&self) -> impl Iterator<Item = (QueueId, u64)> + '_ {
+    pub fn records_appended(&self) -> impl Iterator<Item = (ResourceId, u64)> + '_ {
         let queues = self
             .queues
             .iter()
@@ -42,7 +42,7 @@ impl Partition {
     }
 
     /// The hash key and the size of each item of a table.
-    pub fn item_sizes(&self, table: QueueId) -> impl Iterator<Item = (&[u8], u64)> {
+    pub fn item_sizes(&self, table: ResourceId) -> impl Iterator<Item = (&[u8], u64)> {
         let table = self.tables.get(&table);
         table.into_iter().flat_map(|table| table.item_sizes())
     }

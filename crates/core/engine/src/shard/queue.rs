@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use levada_types::limits::{RECEIVE_MESSAGES_MAX, STREAM_QUEUE_IN_FLIGHT_MAX};
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 
 use crate::command_context::CLAIM_MS_MAX;
 use crate::effects::Effects;
@@ -44,8 +44,8 @@ pub(crate) enum Side {
 
 impl Side {
     /// The ID by which receivers address the queue (`queue`) or its dead-letter queue (`queue + 1`).
-    pub(crate) fn id(self, queue: u64) -> QueueId {
-        QueueId(match self {
+    pub(crate) fn id(self, queue: u64) -> ResourceId {
+        ResourceId(match self {
             Self::Live => queue,
             Self::Dead => queue.saturating_add(1),
         })
@@ -440,7 +440,7 @@ impl ShardQueue {
         let through = horizon.saturating_sub(1);
         let expired = self.live.expire_through(through) + self.dead.expire_through(through);
         self.expired_count += expired;
-        effects.add_expired(QueueId(self.config.queue), expired);
+        effects.add_expired(ResourceId(self.config.queue), expired);
         for side in [Side::Live, Side::Dead] {
             while let Some((visible_at, position)) = self.side(side).timers.first().copied()
                 && visible_at <= at

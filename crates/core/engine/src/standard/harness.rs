@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 use prost::Message;
 
 use crate::proto::{
@@ -14,8 +14,8 @@ use crate::proto::{
 use crate::testing::new_partition;
 use crate::{BlockRef, Effects, Location, Partition, Shipment};
 
-pub(super) const Q: QueueId = QueueId(7);
-pub(super) const DLQ: QueueId = QueueId(8);
+pub(super) const Q: ResourceId = ResourceId(7);
+pub(super) const DLQ: ResourceId = ResourceId(8);
 pub(super) const PARTITION: PartitionId = PartitionId(1);
 
 /// A partition, its clock, and the effects of the last command.
@@ -29,7 +29,7 @@ pub(super) struct Harness {
     blocks: BTreeMap<BlockRef, BTreeMap<u64, Record>>,
 }
 
-pub(super) fn config(queue: QueueId) -> QueueConfig {
+pub(super) fn config(queue: ResourceId) -> QueueConfig {
     QueueConfig {
         queue: queue.0,
         version: 1,
@@ -124,7 +124,7 @@ impl Harness {
         self.send_all(vec![message("", None); count])
     }
 
-    pub(super) fn receive_from(&mut self, queue: QueueId, max: u32) -> ReceiveOutcome {
+    pub(super) fn receive_from(&mut self, queue: ResourceId, max: u32) -> ReceiveOutcome {
         let receive = Receive {
             queue: queue.0,
             messages_max: max,
@@ -198,7 +198,7 @@ impl Harness {
     }
 
     /// A live message's record, from memory or from its block.
-    pub(super) fn record(&self, queue: QueueId, position: u64) -> Record {
+    pub(super) fn record(&self, queue: ResourceId, position: u64) -> Record {
         match self.partition.locate(queue, position) {
             Some(Location::Tail(record)) => record,
             Some(Location::Block(block)) => self.blocks[&block][&position].clone(),

@@ -1,11 +1,11 @@
 //! Standard queues, tested through the partition that holds them.
 
 use bytes::Bytes;
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 
 use super::harness::{DLQ, Harness, PARTITION, Q, config, message};
 use crate::proto::{
-    Command, ConfigureQueue, Deliver, DropQueue, Misconfigured, Move, MoveOut, MoveOutOutcome,
+    Command, ConfigureQueue, Deliver, DropResource, Misconfigured, Move, MoveOut, MoveOutOutcome,
     NewMessage, Proposal, Purge, QueueConfig, Receive, Record, Redrive, Send, TransferItem,
     VisibilityResult, command, outcome,
 };
@@ -346,7 +346,7 @@ fn dead_letter_retains_its_original_send_time() {
 #[test]
 fn transfer_to_unknown_queue_is_rejected_but_to_dropped_queue_is_skipped() {
     let mut harness = Harness::new(config(Q));
-    let item = |number, queue: QueueId| TransferItem {
+    let item = |number, queue: ResourceId| TransferItem {
         number,
         queue: queue.0,
         record: Some(Record {
@@ -371,7 +371,9 @@ fn transfer_to_unknown_queue_is_rejected_but_to_dropped_queue_is_skipped() {
         outcome::Kind::Misconfigured(rejected)
     );
     assert_eq!(harness.counts(), (1, 0, 0));
-    harness.apply(command::Kind::DropQueue(DropQueue { queue: DLQ.0 }));
+    harness.apply(command::Kind::DropResource(DropResource {
+        resource: DLQ.0,
+    }));
     assert!(matches!(
         harness.apply(deliver.clone()),
         outcome::Kind::Done(_)
@@ -429,7 +431,7 @@ fn dropping_a_queue_clears_its_outbox_items() {
         moves: vec![step],
     }));
     assert_eq!(harness.partition.outbox_len(PartitionId(3)), 1);
-    harness.apply(command::Kind::DropQueue(DropQueue { queue: Q.0 }));
+    harness.apply(command::Kind::DropResource(DropResource { resource: Q.0 }));
     assert_eq!(harness.partition.outbox_len(PartitionId(3)), 0);
     assert_eq!(harness.partition.next_due(), None);
     let late = harness.apply(command::Kind::ConfigureQueue(ConfigureQueue {

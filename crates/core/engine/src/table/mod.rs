@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use levada_types::attribute::{decode_item, encode_item, item_size};
 use levada_types::limits::{HASH_KEY_BYTES_MAX, ITEM_BYTES_MAX, RANGE_KEY_BYTES_MAX};
-use levada_types::{Item, QueueId};
+use levada_types::{Item, ResourceId};
 
 use crate::blobs::Blobs;
 use crate::proto::{
@@ -131,7 +131,7 @@ impl Table {
                 indexes: Vec::new(),
                 ..config.clone()
             },
-            blobs: Blobs::new(QueueId(config.table)),
+            blobs: Blobs::new(ResourceId(config.table)),
             rows: BTreeMap::new(),
             indexes: Vec::new(),
             bytes: 0,

@@ -8,7 +8,7 @@ mod pages;
 
 use std::collections::BTreeMap;
 
-use levada_types::{LogId, PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 
 use crate::proto::{CompleteDeletion, TieredObject};
 use crate::snapshot::{QueueRows, RestoreError, Rows, Table, key_field};
@@ -101,7 +101,7 @@ impl ShardTier {
     /// Loads one snapshot row that `encode` wrote. `end` is the shard's next position.
     pub(crate) fn load(
         &mut self,
-        (partition, log): (PartitionId, LogId),
+        (partition, log): (PartitionId, ResourceId),
         end: u64,
         section: u8,
         value: &[u8],
@@ -161,7 +161,7 @@ impl Deletions {
         value: &[u8],
     ) -> Result<(), RestoreError> {
         let number = |at| key_field(key, at, "deletion").map(u64::from_be_bytes);
-        let page = Page::decode(partition, QueueId(number(16)?), value)?;
+        let page = Page::decode(partition, ResourceId(number(16)?), value)?;
         self.push(Timestamp::from_millis(number(0)?), page);
         Ok(())
     }

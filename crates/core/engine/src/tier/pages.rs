@@ -10,7 +10,7 @@
 use std::collections::VecDeque;
 
 use bytes::{Buf as _, BufMut as _, Bytes};
-use levada_types::{LogId, PartitionId};
+use levada_types::{PartitionId, ResourceId};
 
 use crate::proto::TieredObject;
 use crate::snapshot::RestoreError;
@@ -23,7 +23,7 @@ const PAGE_ENTRIES_MAX: usize = 256;
 #[derive(Clone)]
 pub(crate) struct Page {
     partition: PartitionId,
-    log: LogId,
+    log: ResourceId,
     entries: Bytes,
 }
 
@@ -38,14 +38,14 @@ impl Page {
         entry.put_u8(object.encrypted.into());
         Self {
             partition: PartitionId(object.partition),
-            log: levada_types::QueueId(object.log),
+            log: levada_types::ResourceId(object.log),
             entries: entry.into(),
         }
     }
 
     pub(crate) fn decode(
         partition: PartitionId,
-        log: LogId,
+        log: ResourceId,
         entries: &[u8],
     ) -> Result<Self, RestoreError> {
         if entries.is_empty() || !entries.len().is_multiple_of(ENTRY_BYTES) {

@@ -1,6 +1,6 @@
 //! Tests tiered storage through a partition's commands, restoring it from a snapshot after each.
 
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 
 use super::*;
 use crate::proto::command::Kind;
@@ -8,7 +8,7 @@ use crate::proto::{self, outcome};
 use crate::testing::partition_in_format;
 use crate::{Effects, FORMAT, LogSlice, Partition};
 
-const LOG: QueueId = QueueId(7);
+const LOG: ResourceId = ResourceId(7);
 const QUEUE: u64 = 20;
 const MINUTE_MS: u64 = 60_000;
 const RETENTION_MS: u64 = 1_000 * MINUTE_MS;
@@ -189,7 +189,7 @@ fn abandoned_upload_is_queued_for_deletion_twice() {
     assert_eq!(f.delete_after(DELETE_DELAY_MS), [1]);
     assert_eq!(f.delete_after(DELETE_AGAIN_DELAY_MS), [1]);
     assert!(f.start(object(3, 3, 3), b""));
-    f.apply(Kind::DropQueue(proto::DropQueue { queue: LOG.0 }));
+    f.apply(Kind::DropResource(proto::DropResource { resource: LOG.0 }));
     assert!(!f.complete(3));
     assert_eq!(f.delete_after(DELETE_DELAY_MS), [2, 3]);
 }
@@ -274,7 +274,7 @@ fn receive_reported_as_undelivered_does_not_count_toward_dead_letter_limit() {
         f.advance_time(claim_ms);
         let ready = |queue| {
             f.partition
-                .view_any_queue(QueueId(queue))
+                .view_any_queue(ResourceId(queue))
                 .unwrap()
                 .counts
                 .ready

@@ -11,7 +11,7 @@ fn dead_letter(received_before: u32) -> OutboxKind {
 
 #[test]
 fn item_numbers_continue_after_the_outbox_is_drained() {
-    let (to, q) = (PartitionId(3), QueueId(7));
+    let (to, q) = (PartitionId(3), ResourceId(7));
     let mut transfers = Transfers::default();
     transfers.push(to, q, (q, 10), dead_letter(1));
     transfers.push(to, q, (q, 11), dead_letter(1));
@@ -42,16 +42,31 @@ fn group_maps_to_a_stable_partition() {
 #[test]
 fn outbox_items_survive_a_snapshot_round_trip() {
     let mut transfers = Transfers::default();
-    transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 77), dead_letter(4));
-    transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 76), dead_letter(0));
+    transfers.push(
+        PartitionId(1),
+        ResourceId(5),
+        (ResourceId(6), 77),
+        dead_letter(4),
+    );
+    transfers.push(
+        PartitionId(1),
+        ResourceId(5),
+        (ResourceId(6), 76),
+        dead_letter(0),
+    );
     let message_id = Bytes::from_static(b"0123456789abcdef");
     let moved = OutboxKind::Move { message_id };
-    transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 78), moved);
+    transfers.push(PartitionId(1), ResourceId(5), (ResourceId(6), 78), moved);
     let published = OutboxKind::Publish {
         suffix: Bytes::from_static(b"for this one"),
         is_first_variant: true,
     };
-    transfers.push(PartitionId(1), QueueId(5), (QueueId(6), 79), published);
+    transfers.push(
+        PartitionId(1),
+        ResourceId(5),
+        (ResourceId(6), 79),
+        published,
+    );
     transfers.set_applied(PartitionId(2), 12);
     let mut rows = Rows::new(crate::testing::current_format());
     transfers.encode(&mut rows);
@@ -79,8 +94,8 @@ fn shipment_includes_a_shared_record_once() {
     for (number, queue) in [(1, 7), (2, 8), (3, 7)] {
         let item = OutboxItem {
             number,
-            to_queue: QueueId(queue),
-            from_queue: QueueId(9),
+            to_queue: ResourceId(queue),
+            from_queue: ResourceId(9),
             position: 5 + number / 3,
             kind: OutboxKind::Publish {
                 suffix: Bytes::from_static(b"!"),

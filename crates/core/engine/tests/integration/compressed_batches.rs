@@ -1,7 +1,7 @@
 //! Tests how a shard stores compressed batches. The engine never decompresses them, so their data is arbitrary here.
 
 use levada_engine::proto::{self, BatchSlice, command, outcome};
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 
 use crate::support::Node;
 
@@ -60,7 +60,7 @@ fn usage(node: &Node) -> u64 {
         .footprints()
         .map(|log| log.tail_bytes())
         .sum();
-    stored + node.partition.saved_bytes(QueueId(LOG))
+    stored + node.partition.saved_bytes(ResourceId(LOG))
 }
 
 #[test]
@@ -79,7 +79,7 @@ fn block_is_sealed_by_uncompressed_size_and_only_between_batches() {
     assert!(sealed.records[299].1.ends_with(&COMPRESSED));
     assert_eq!(
         node.effects.payloads,
-        [(QueueId(LOG), 300, COMPRESSED[..].into())]
+        [(ResourceId(LOG), 300, COMPRESSED[..].into())]
     );
 }
 
@@ -128,7 +128,7 @@ fn usage_equals_that_of_uncompressed_records_until_they_expire() {
         assert_eq!(usage(&plain) == 0, minute >= 13, "minute {minute}");
         let written = |node: &Node| {
             node.partition
-                .shard(QueueId(LOG))
+                .shard(ResourceId(LOG))
                 .map(|shard| shard.bytes_written)
         };
         assert_eq!(written(&compressed), written(&plain));

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use levada_engine::proto::{self, PublishStatus, command::Kind, outcome};
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 
 use crate::support::Node;
 
@@ -13,7 +13,7 @@ const NOW: Timestamp = Timestamp::ZERO;
 /// A message that is large enough to be sealed into a block.
 fn message(subscriptions: &[u64]) -> proto::PublishedMessage {
     let destination = |number: &u64| proto::Destination {
-        queue: QueueId::implicit(*number).0,
+        queue: ResourceId::implicit(*number).0,
         partition: 1,
         ..Default::default()
     };
@@ -73,7 +73,7 @@ fn fan_out_page(node: &mut Node, position: u64, after: u64, through: u64) -> Pub
 
 /// Receives the only message, and returns the command that deletes it.
 fn receive(node: &mut Node, subscription: u64) -> Kind {
-    let queue = QueueId::implicit(subscription).0;
+    let queue = ResourceId::implicit(subscription).0;
     let command = proto::Receive {
         queue,
         config_version: 1,
@@ -140,7 +140,7 @@ fn old_receipt_does_not_delete_message_in_recreated_delivery_queue() {
     node.apply_one(NOW, delete);
     assert_eq!(
         node.partition
-            .queue(QueueId::implicit(10))
+            .queue(ResourceId::implicit(10))
             .unwrap()
             .counts
             .in_flight,

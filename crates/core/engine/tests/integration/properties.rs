@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 
 use levada_engine::FORMAT;
 use levada_engine::proto::{self, command, outcome};
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 use proptest::prelude::*;
 
 use crate::listing;
@@ -469,7 +469,7 @@ impl World {
 
     fn move_back(&mut self, max: usize) {
         // The leader reads the ready messages before the command is timestamped, so some may be out of date.
-        let positions = self.sides[1].node.partition.peek_ready(QueueId(2), max);
+        let positions = self.sides[1].node.partition.peek_ready(ResourceId(2), max);
         let ids: Vec<[u8; 16]> = positions.iter().map(|_| self.new_id()).collect();
         let moves = positions
             .iter()
@@ -506,7 +506,7 @@ impl World {
             let view = side
                 .node
                 .partition
-                .queue(QueueId(side.queue))
+                .queue(ResourceId(side.queue))
                 .expect("configured");
             let counts = (
                 view.counts.ready,
@@ -519,7 +519,7 @@ impl World {
                 model!(model, counts(at)),
                 "ready, in flight, delayed"
             );
-            listing::check(&side.node.partition, QueueId(side.queue));
+            listing::check(&side.node.partition, ResourceId(side.queue));
             assert_eq!(view.claimable_now(), model!(model, claimable(at)));
             let due = side.node.partition.next_due().map(Timestamp::as_millis);
             if let Some(next) = model!(model, next_deadline(at)) {
@@ -565,7 +565,7 @@ impl QueueUnderTest {
         let view = self
             .node
             .partition
-            .queue(QueueId(self.queue))
+            .queue(ResourceId(self.queue))
             .expect("configured");
         view.claimable_now()
     }

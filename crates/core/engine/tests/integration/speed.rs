@@ -17,7 +17,7 @@ use levada_engine::proto::{
     command, outcome,
 };
 use levada_engine::{Effects, FORMAT, Partition};
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 
 use crate::support::partition_in_format;
 
@@ -175,7 +175,10 @@ fn benchmark_standard_queue_throughput() {
     harness.snapshot("standard, 5,000,000 waiting");
     harness.consume("standard, 5,000,000 waiting", 20_000);
     assert_eq!(
-        harness.partition.queue(QueueId(1)).map(|q| q.counts.ready),
+        harness
+            .partition
+            .queue(ResourceId(1))
+            .map(|q| q.counts.ready),
         Some(4_980_000)
     );
 }

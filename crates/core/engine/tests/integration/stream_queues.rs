@@ -3,7 +3,7 @@
 //! and is removed when it expires.
 
 use levada_engine::proto::{self, DeleteResult, VisibilityResult, command, outcome};
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 use proptest::prelude::*;
 
 use crate::support::Node;
@@ -338,7 +338,7 @@ impl World {
             let view = self
                 .node
                 .partition
-                .view_any_queue(QueueId(id))
+                .view_any_queue(ResourceId(id))
                 .expect("a queue");
             let visible = self.visible(dead);
             assert_eq!(view.counts.ready, visible.len() as u64, "visible in {id}");

@@ -309,7 +309,7 @@ fn check_reads(node: &Node, model: &Model, rows_max: u64) {
             .for_each(|item| drop(item.remove("count")));
         assert_eq!(sorted(found), sorted(expected), "the keys of each");
     }
-    let size = node.partition.table_size(levada_types::QueueId(TABLE));
+    let size = node.partition.table_size(levada_types::ResourceId(TABLE));
     let bytes: usize = all.iter().map(levada_types::attribute::item_size).sum();
     assert_eq!(
         (size.items as usize, size.bytes as usize),
@@ -421,7 +421,7 @@ fn outdated_or_dropped_table_returns_misconfigured() {
     );
     node.apply_one(
         millis(0),
-        command::Kind::DropQueue(proto::DropQueue { queue: TABLE }),
+        command::Kind::DropResource(proto::DropResource { resource: TABLE }),
     );
     let deleted = node.apply_one(millis(0), ahead(1));
     assert!(matches!(deleted, outcome::Kind::Misconfigured(m) if m.dropped));

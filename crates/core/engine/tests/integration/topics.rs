@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use levada_engine::LogSlice;
 use levada_engine::proto::{self, command, outcome};
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 use proptest::prelude::*;
 use prost::Message as _;
 
@@ -347,7 +347,7 @@ impl World {
 
     /// Reads everything that the archive has from a position on.
     fn read(&self, from: u64) -> Vec<proto::Record> {
-        let log = QueueId(TOPIC);
+        let log = ResourceId(TOPIC);
         let view = self.nodes[0].partition.archive(log).expect("configured");
         let mut next = from.max(view.horizon);
         let mut found = Vec::new();
@@ -398,7 +398,7 @@ impl World {
         }
         for _ in 0..steps {
             if self.archive_ms > 0 && self.started < self.requested_replay {
-                let view = self.nodes[0].partition.archive(QueueId(TOPIC));
+                let view = self.nodes[0].partition.archive(ResourceId(TOPIC));
                 self.start_replay(view.expect("configured").next);
             }
             let mut step = proto::Replay {
@@ -457,9 +457,9 @@ impl World {
             self.ship(to, usize::MAX, true);
         }
         assert_eq!(self.nodes[0].partition.outbox_item_count(), 0);
-        let view = self.nodes[0].partition.archive(QueueId(TOPIC));
+        let view = self.nodes[0].partition.archive(ResourceId(TOPIC));
         for position in 0..view.expect("configured").next {
-            let archived = self.nodes[0].partition.locate(QueueId(TOPIC), position);
+            let archived = self.nodes[0].partition.locate(ResourceId(TOPIC), position);
             assert_eq!(archived, None, "the log is empty");
         }
         let blocks = self.nodes[0].partition.blocks();

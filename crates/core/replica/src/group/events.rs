@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 
 use levada_engine::{Arrival, Effects};
 use levada_storage::blocks::BlockId;
-use levada_types::{PartitionId, QueueId, Timestamp, boxed};
+use levada_types::{PartitionId, ResourceId, Timestamp, boxed};
 use tokio::sync::Notify;
 
 use super::row_changes::{RowChanges, RowKey};
@@ -31,15 +31,15 @@ pub struct Events {
 #[derive(Debug, Default)]
 pub struct PendingEvents {
     /// Queues in which messages became claimable, and how many.
-    pub wake: BTreeMap<QueueId, u32>,
+    pub wake: BTreeMap<ResourceId, u32>,
     /// Queues in which messages expired, and how many.
-    pub expired: BTreeMap<QueueId, u64>,
+    pub expired: BTreeMap<ResourceId, u64>,
     /// Traced messages that entered a queue through an outbox.
     pub arrivals: Vec<Arrival>,
     /// Partitions for which the outbox holds items.
     pub outbox: BTreeSet<PartitionId>,
     /// Queues whose catalog row changed.
-    pub catalog_queues: BTreeSet<QueueId>,
+    pub catalog_queues: BTreeSet<ResourceId>,
     /// Partitions whose catalog row changed.
     pub catalog_partitions: BTreeSet<PartitionId>,
     /// Whether a member or a message move task changed in the catalog.

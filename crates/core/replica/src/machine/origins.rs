@@ -9,14 +9,14 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use levada_engine::SealedBlock;
 use levada_storage::log::{CachedEntry, Origin};
-use levada_types::LogId;
+use levada_types::ResourceId;
 
 /// For each shard, the locations of its records' payloads in the Raft log, sorted by record position.
 #[derive(Default)]
-pub(super) struct Origins(BTreeMap<LogId, Vec<Origin>>);
+pub(super) struct Origins(BTreeMap<ResourceId, Vec<Origin>>);
 
 impl Origins {
-    pub(super) fn add(&mut self, entry: &CachedEntry, payloads: &[(LogId, u64, Bytes)]) {
+    pub(super) fn add(&mut self, entry: &CachedEntry, payloads: &[(ResourceId, u64, Bytes)]) {
         for run in payloads.chunk_by(|a, b| a.0 == b.0) {
             let origins = run
                 .iter()

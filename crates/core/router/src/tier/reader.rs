@@ -14,7 +14,7 @@ use levada_engine::proto::{ShardRow, StreamRow, TieredObject};
 use levada_replica::{Blocking, Group};
 use levada_storage::BlockRecords;
 use levada_storage::object::{CHUNK_BYTES, Chunk};
-use levada_types::{QueueId, boxed};
+use levada_types::{ResourceId, boxed};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -134,7 +134,7 @@ impl Tier {
         ahead_bytes: usize,
         deadline: Instant,
     ) -> Result<BlockRecords, TierError> {
-        let log = QueueId(object.log);
+        let log = ResourceId(object.log);
         let (key, next) =
             group.read(|p| (p.object_key(log), p.tiered_object(log, object.last + 1)));
         let section = |object, span| Section { object, key, span };

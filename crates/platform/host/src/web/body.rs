@@ -8,7 +8,7 @@ use bytes::{Bytes, BytesMut};
 use http::request::Parts;
 use http_body_util::BodyExt as _;
 use hyper::body::{Body, Incoming};
-use levada_wire::Route;
+use levada_wire::ApiRoute;
 use tokio::sync::{Mutex, SemaphorePermit};
 
 use crate::limits::{BODY_READ_MAX, BODY_RESERVE_BYTES_MAX, LINGER_MAX};
@@ -82,7 +82,7 @@ pub async fn collect(
 
 /// Reads the body of an API call, and reserves the memory that handling the call takes until the permit is dropped.
 pub async fn collect_call(
-    route: &Route,
+    route: &ApiRoute,
     head: &Parts,
     body: Incoming,
     budget: RequestBudget<'_>,

@@ -13,7 +13,7 @@ use levada_types::Timestamp;
 use levada_types::calendar::BasicTime;
 use levada_wire::s3::{self, HostedBucket, PresignedV2};
 use levada_wire::sigv4::{self, ChunkVerifier};
-use levada_wire::{AwsError, Route};
+use levada_wire::{ApiRoute, AwsError};
 
 use super::{Call, Client};
 use crate::authentication::find_principal;
@@ -37,7 +37,7 @@ pub(crate) fn is_unsigned_request(gateway: &Gateway, head: &Parts) -> bool {
         && !content_type.is_some_and(|value| value.starts_with(b"multipart/"));
     if is_form
         || query.contains_key("Action")
-        || !Route::from_head(&gateway.apis, head).protocol.is_query()
+        || !ApiRoute::from_head(&gateway.apis, head).protocol.is_query()
     {
         return false;
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_host::{Auditor, Caller, Host, Pending, random};
-use levada_wire::{Encoded, Route};
+use levada_wire::{ApiRoute, Encoded};
 
 use super::Audit;
 
@@ -19,7 +19,7 @@ impl Auditor for Audit {
         Box::pin(async move {
             let apis: Vec<_> = host.services().map(|service| service.api()).collect();
             let (head, body) = request.into_parts();
-            let mut route = Route::from_head(&apis, &head);
+            let mut route = ApiRoute::from_head(&apis, &head);
             route.read(&apis, &head, &body)?;
             let id = random::uuid().text();
             let mut record =

@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use levada_admin_model::common::LastError;
 use levada_admin_model::endpoints::Remote;
-use levada_admin_model::routes::{Route, Usage};
+use levada_admin_model::routes::{RouteSummary, Usage};
 use levada_admin_model::topology::Kind;
 use levada_host::Host;
 use levada_host::admin::PAGE;
@@ -76,7 +76,7 @@ fn add_totals(usage: &mut Usage) {
     usage.last_error = errors.max_by_key(|error| error.at_ms).cloned();
 }
 
-fn route(host: &Host, visible: &Visible<'_>, resource: usize, link: &Link) -> Route {
+fn route(host: &Host, visible: &Visible<'_>, resource: usize, link: &Link) -> RouteSummary {
     let (edge, is_consumer) = (&link.edge, link.from == resource);
     let index = if is_consumer { link.to } else { link.from };
     let node = visible.node(index);
@@ -98,7 +98,7 @@ fn route(host: &Host, visible: &Visible<'_>, resource: usize, link: &Link) -> Ro
             message: (edge.error.clone()).or(failure.map(|failure| failure.message))?,
         })
     });
-    Route {
+    RouteSummary {
         kind: node.kind,
         name: node.name.clone(),
         arn: node.id.clone(),

@@ -6,7 +6,7 @@ use futures::future::{join_all, try_join_all};
 use levada_admin_model::trace::{StepKind, TraceStep, duration};
 use levada_broker::{Broker, MessageState, PeekedMessage, Queue, RouteError};
 use levada_host::trace::Location;
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use levada_types::limits::MESSAGE_RETENTION_SECS_DEFAULT;
 use levada_wire::message::Uuid;
 use tokio::time::timeout;
@@ -68,7 +68,7 @@ async fn state(
     is_complete: bool,
 ) -> Result<Option<TraceStep>, RouteError> {
     broker.catch_up_catalog().await?;
-    let Some(queue) = broker.queue(QueueId(location.queue)) else {
+    let Some(queue) = broker.queue(ResourceId(location.queue)) else {
         return Ok(is_complete.then(|| {
             tree.derive(
                 index,

@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 
 use levada_broker::RouteError;
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 
 use crate::builtin::{KINESIS, SQS};
 use crate::limits::MINUTE_MS;
@@ -16,7 +16,7 @@ pub(super) struct Totals {
     /// Whether a pass has run. If so, a resource without totals was created since that pass.
     has_sampled: bool,
     /// Messages ever sent, and messages stored.
-    queues: HashMap<QueueId, (u64, u64)>,
+    queues: HashMap<ResourceId, (u64, u64)>,
     /// Bytes and records ever written.
     streams: HashMap<u64, (u64, u64)>,
 }

@@ -1,7 +1,7 @@
 //! Converts the broker's request and delivery counters into built-in metrics.
 
 use levada_broker::{Broker, DestinationKind, SampleKind, SampleSource, Samples};
-use levada_types::QueueId;
+use levada_types::ResourceId;
 
 use crate::builtin::{FIREHOSE, KINESIS, SNS, SQS};
 use crate::point::Point;
@@ -40,7 +40,7 @@ fn series(broker: &Broker, counted: SampleKind, of: &SampleSource) -> Option<Ser
             | SampleKind::EmptyReceive
             | SampleKind::SentBytes
             | SampleKind::Deduplicated => {
-                let queue = broker.queue(QueueId(*number))?;
+                let queue = broker.queue(ResourceId(*number))?;
                 let name = queue.name.as_str();
                 Some(SQS.series(queue.account, &queue.region, name, metric))
             }

@@ -12,7 +12,7 @@ use levada_broker::{
     RowKey,
 };
 use levada_host::Host;
-use levada_types::{PartitionId, QueueId};
+use levada_types::{PartitionId, ResourceId};
 use levada_worker::{RouteWatch, Routes, RowReader, reconcile, run_timers};
 use tokio::time::sleep;
 use tracing::debug;
@@ -89,7 +89,7 @@ impl Routes for RetryQueues {
     fn load(&self, id: &u64, rows: &mut RowReader<'_>) -> Result<Option<Self::Config>, RouteError> {
         rows.track(RowKey::Id(*id));
         let mut target = || {
-            let queue = rows.broker.queue(QueueId(*id))?;
+            let queue = rows.broker.queue(ResourceId(*id))?;
             rows.leads(*queue.partitions.first()?).then_some(())?;
             let key = RuleKey::from_arn(queue.attributes.get(RULE_ARN_ATTRIBUTE)?)?;
             rows.track(RowKey::value(RuleRow::KIND, &key.row_name()));
@@ -104,7 +104,7 @@ impl Routes for RetryQueues {
     }
 
     async fn run(&self, id: u64, _: Self::Config, watch: RouteWatch<Self::Config>) {
-        if let Some(queue) = self.0.broker().queue(QueueId(id)) {
+        if let Some(queue) = self.0.broker().queue(ResourceId(id)) {
             retry::run(Arc::clone(&self.0), Arc::clone(&self.1), watch, queue).await;
         }
     }
@@ -133,7 +133,10 @@ async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
     let ids = broker.changed_queues(&CatalogChanges::All, &|region| {
         region == EVENT_RETRIES_REGION
     });
-    for queue in ids.into_iter().filter_map(|id| broker.queue(QueueId(id))) {
+    for queue in ids
+        .into_iter()
+        .filter_map(|id| broker.queue(ResourceId(id)))
+    {
         retry_queue::delete_if_orphaned(broker, &queue).await?;
     }
     scheduler::delete_orphaned_progress(broker).await

@@ -13,7 +13,7 @@ use levada_broker::Queue;
 use levada_host::delivery::{DeliveryError, ErrorKind, Permit, RouteKind};
 use levada_host::expressions::Budget;
 use levada_host::trace::StepKind;
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use levada_worker::{
     BatchLimit, ConfigSource as _, Disposition, Message, QueueHandler, QueueSettings, QueueSource,
     Settled, drain_queue,
@@ -156,7 +156,7 @@ impl Invoker {
     }
 
     fn queue(&self, config: &MappingConfig) -> Option<Arc<Queue>> {
-        self.cx().broker.queue(QueueId(config.mapping.source_id))
+        self.cx().broker.queue(ResourceId(config.mapping.source_id))
     }
 
     fn record_result(&self, config: &MappingConfig, error: Option<String>) {

@@ -10,7 +10,7 @@ use levada_broker::{
     UNDELIVERED_EVENTS_SUFFIX,
 };
 use levada_host::Host;
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use levada_worker::{RouteWatch, Routes, RowReader, reconcile};
 
 use crate::dispatch::dispatcher::Dispatcher;
@@ -152,7 +152,7 @@ struct EventQueues(WorkerFactory);
 impl EventQueues {
     fn find(&self, id: u64) -> Option<(EventQueue, ResourceKey)> {
         let broker = self.0.host.broker();
-        let queue = broker.queue(QueueId(id))?;
+        let queue = broker.queue(ResourceId(id))?;
         let (region, kind) = split_region(queue.region.as_str())?;
         let key = ResourceKey::new(queue.account, &region.parse().ok()?, queue.name.as_str());
         Some((kind, key))

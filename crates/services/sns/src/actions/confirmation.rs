@@ -7,7 +7,7 @@ use std::sync::Arc;
 use levada_broker::{Queue, RouteError, Topic};
 use levada_engine::proto::{NewMessage, SubscriptionRow};
 use levada_host::{Failure, random};
-use levada_types::{QueueArn, QueueId, Timestamp};
+use levada_types::{QueueArn, ResourceId, Timestamp};
 use levada_wire::message::deduplication::hash;
 
 use super::context::Context;
@@ -121,11 +121,11 @@ async fn queue_of(
             .fetch_add(u64::from(is_closed), std::sync::atomic::Ordering::Relaxed);
         return Ok(found.filter(|_| !is_closed));
     }
-    if let Some(queue) = cx.broker.queue(QueueId(row.queue)) {
+    if let Some(queue) = cx.broker.queue(ResourceId(row.queue)) {
         return Ok(Some(queue));
     }
     cx.broker.catch_up_catalog().await?;
-    Ok(cx.broker.queue(QueueId(row.queue)))
+    Ok(cx.broker.queue(ResourceId(row.queue)))
 }
 
 fn message(

@@ -11,7 +11,7 @@ use levada_engine::Subscription;
 use levada_host::Host;
 use levada_host::admin::{AdminCall, CountsByQueue, PAGE, Request, Scope, ViewError, total_counts};
 use levada_host::expressions::{Budget, Expressions};
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use serde_json::{Value, json};
 
 use crate::deliver::redacted_endpoint;
@@ -218,7 +218,7 @@ pub(super) async fn failing(call: AdminCall<'_>, scope: &Scope) -> Value {
 }
 
 /// Returns the latest failure across all queue partitions, and whether a message was delivered after it.
-fn last_error(queue: QueueId, holds: &CountsByQueue) -> Option<model::DeliveryError> {
+fn last_error(queue: ResourceId, holds: &CountsByQueue) -> Option<model::DeliveryError> {
     let partitions = holds.get(&queue)?.iter();
     let failures: Vec<&DeliveryFailure> = partitions.filter_map(|p| p.failure.as_ref()).collect();
     let last = failures.iter().max_by_key(|failure| failure.at)?;
@@ -264,7 +264,10 @@ mod tests {
             }),
         };
         let error_state = |partitions: Vec<QueuePartition>| {
-            let error = last_error(QueueId(1), &CountsByQueue::from([(QueueId(1), partitions)]))?;
+            let error = last_error(
+                ResourceId(1),
+                &CountsByQueue::from([(ResourceId(1), partitions)]),
+            )?;
             Some((error.at_ms, error.delivered_since))
         };
         assert_eq!(

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use levada_broker::Queue;
 use levada_host::Host;
-use levada_types::{PartitionId, QueueId};
+use levada_types::{PartitionId, ResourceId};
 use levada_worker::{Supervisor, publish};
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
@@ -24,7 +24,7 @@ use super::metrics::StatsByProtocol;
 use super::wakeup::Wakeup;
 
 /// Identifies a queue partition.
-type QueuePartitionKey = (QueueId, PartitionId);
+type QueuePartitionKey = (ResourceId, PartitionId);
 
 /// Runs workers until `stop` is cancelled, and returns when all have ended.
 pub(super) async fn run(

@@ -5,7 +5,7 @@ use base64::prelude::BASE64_STANDARD;
 use levada_admin_model::queues::{Attribute, Message, State};
 use levada_broker::{MessageState, PeekedMessage, Queue};
 use levada_host::Host;
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use levada_wire::message::Uuid;
 
 use super::context::arn_of;
@@ -52,7 +52,7 @@ pub(crate) async fn describe_message(
         view.sequence_number = Some(sequence_number(sequence));
     }
     if record.dead_letter_source != 0 {
-        let source = host.broker().queue(QueueId(record.dead_letter_source));
+        let source = host.broker().queue(ResourceId(record.dead_letter_source));
         view.dead_letter_source = Some(source.map_or_else(
             || "a queue that was deleted".to_owned(),
             |source| arn_of(&source).to_string(),

@@ -9,7 +9,7 @@ use levada_broker::{
 };
 use levada_engine::proto::Resolution;
 use levada_host::{Caller, Failure, Host};
-use levada_types::QueueId;
+use levada_types::ResourceId;
 use levada_wire::message::Uuid;
 use levada_wire::message::deduplication::hash;
 
@@ -209,7 +209,7 @@ fn message(
             if !stored.deduplication_id.is_empty() {
                 stored.deduplication_id = message_id.clone().into();
             }
-            let source = cx.broker.queue(QueueId(source));
+            let source = cx.broker.queue(ResourceId(source));
             source.map(|source| arn_of(&source).to_string())
         }
     };

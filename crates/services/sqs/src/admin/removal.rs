@@ -13,7 +13,7 @@ use levada_engine::proto::{Record, Removal};
 use levada_host::admin::{AdminCall, ViewError};
 use levada_host::random;
 use levada_host::trace::StepKind;
-use levada_types::{PartitionId, QueueId};
+use levada_types::{PartitionId, ResourceId};
 use levada_wire::message::Uuid;
 
 use crate::actions::{SEND_KEY_OPERATIONS, check_key};
@@ -131,7 +131,7 @@ fn destination(
     let to = match target {
         Target::Delete => return Ok(None),
         Target::Queue(to) => Arc::clone(to),
-        Target::Source => broker.queue(QueueId(record.dead_letter_source)).ok_or_else(|| {
+        Target::Source => broker.queue(ResourceId(record.dead_letter_source)).ok_or_else(|| {
             invalid("the message's source queue is unknown or was deleted; specify a destination queue")
         })?,
     };

@@ -13,7 +13,7 @@
 
 use base64::Engine as _;
 use base64::prelude::BASE64_URL_SAFE_NO_PAD;
-use levada_types::{PartitionId, QueueId, Receipt};
+use levada_types::{PartitionId, Receipt, ResourceId};
 
 use super::SqsError;
 
@@ -102,7 +102,7 @@ fn parse(handle: &str, verification: Verification<'_>) -> Option<Receipt> {
     }
     Some(Receipt {
         partition: PartitionId(u32::from_be_bytes(bytes[1..5].try_into().ok()?)),
-        queue: QueueId(u64::from_be_bytes(bytes[5..13].try_into().ok()?)),
+        queue: ResourceId(u64::from_be_bytes(bytes[5..13].try_into().ok()?)),
         position: u64::from_be_bytes(bytes[13..21].try_into().ok()?),
         generation: u32::from_be_bytes(bytes[21..25].try_into().ok()?),
     })
@@ -117,7 +117,7 @@ mod tests {
     fn receipt(partition: u32, queue: u64, position: u64, generation: u32) -> Receipt {
         Receipt {
             partition: PartitionId(partition),
-            queue: QueueId(queue),
+            queue: ResourceId(queue),
             position,
             generation,
         }

@@ -4,7 +4,7 @@ use futures::future::join_all;
 use http::Request;
 use http::header::CONTENT_TYPE;
 use levada_admin_model::endpoints::{ApiDestination, Remote};
-use levada_admin_model::routes::{Route, StateRequest, Switch, Usage, labels};
+use levada_admin_model::routes::{RouteSummary, StateRequest, Switch, Usage, labels};
 use levada_admin_model::tables::TableDetails;
 use maud::html;
 use serde::Deserialize;
@@ -119,7 +119,11 @@ pub(super) async fn switch(
     )
 }
 
-async fn send(view: &View<'_>, route: &Route, request: &StateRequest) -> Result<(), PageError> {
+async fn send(
+    view: &View<'_>,
+    route: &RouteSummary,
+    request: &StateRequest,
+) -> Result<(), PageError> {
     let builder = Request::builder()
         .method(request.method)
         .uri(&request.path)

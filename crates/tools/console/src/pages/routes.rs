@@ -1,7 +1,7 @@
 //! What the pages of tables, API destinations and remotes share: their lists, their heading, and the routes that use them.
 
 use levada_admin_model::endpoints::Remote;
-use levada_admin_model::routes::{Route, Switch, Usage};
+use levada_admin_model::routes::{RouteSummary, Switch, Usage};
 use levada_admin_model::topology::Node;
 use maud::{Html, html};
 use serde::de::DeserializeOwned;
@@ -113,7 +113,7 @@ pub(super) fn last_error(view: &View<'_>, usage: &Usage) -> Html {
     }
 }
 
-fn name(view: &View<'_>, route: &Route) -> Html {
+fn name(view: &View<'_>, route: &RouteSummary) -> Html {
     let node = Node::new(route.kind, route.arn.clone(), &route.region, &route.name);
     html! {
         span.soft { (route.kind.noun()) } " " (link(&links::resource(view, &node), &route.name))

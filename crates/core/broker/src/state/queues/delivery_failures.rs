@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
 use levada_router::proto;
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 
 /// Maximum number of recorded failures, each a few hundred bytes. At the limit, the oldest failure is evicted.
 const FAILURES_MAX: usize = 4_096;
@@ -47,7 +47,7 @@ impl DeliveryFailure {
 }
 
 /// A partition of a delivery queue.
-type QueuePartitionKey = (QueueId, PartitionId);
+type QueuePartitionKey = (ResourceId, PartitionId);
 
 /// The last failures that this node has recorded.
 #[derive(Debug, Default)]
@@ -85,7 +85,7 @@ impl DeliveryFailures {
     }
 
     /// The last failure of a queue partition.
-    pub(crate) fn get(&self, queue: QueueId, partition: PartitionId) -> Option<DeliveryFailure> {
+    pub(crate) fn get(&self, queue: ResourceId, partition: PartitionId) -> Option<DeliveryFailure> {
         let inner = self.lock();
         let (_, failure) = inner.by_partition.get(&(queue, partition))?;
         Some(failure.clone())
@@ -119,7 +119,7 @@ mod tests {
     }
 
     fn key(queue: u64, partition: u32) -> QueuePartitionKey {
-        (QueueId(queue), PartitionId(partition))
+        (ResourceId(queue), PartitionId(partition))
     }
 
     #[test]
@@ -151,9 +151,15 @@ mod tests {
         // The first queue fails again, which makes the second one the oldest.
         failures.record(key(0, 1), failure(max));
         failures.record(key(max, 2), failure(max + 1));
-        assert_eq!(failures.get(QueueId(0), PartitionId(1)), Some(failure(max)));
-        assert_eq!(failures.get(QueueId(1), PartitionId(1)), None);
-        assert_eq!(failures.get(QueueId(2), PartitionId(1)), Some(failure(2)));
+        assert_eq!(
+            failures.get(ResourceId(0), PartitionId(1)),
+            Some(failure(max))
+        );
+        assert_eq!(failures.get(ResourceId(1), PartitionId(1)), None);
+        assert_eq!(
+            failures.get(ResourceId(2), PartitionId(1)),
+            Some(failure(2))
+        );
         failures.clear_partition(PartitionId(1));
         let inner = failures.lock();
         assert_eq!((inner.by_partition.len(), inner.by_number.len()), (1, 1));

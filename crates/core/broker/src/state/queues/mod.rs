@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use levada_replica::Group;
 use levada_router::LocalCatalog;
-use levada_types::{AccountId, PartitionId, QueueId, QueueName, Region};
+use levada_types::{AccountId, PartitionId, QueueName, Region, ResourceId};
 
 use self::delivery_failures::DeliveryFailures;
 use self::partition_sets::{ReadyPartitions, RemotePolls};
@@ -20,7 +20,7 @@ use crate::model::Queue;
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) by_name: RowCache<(AccountId, Region, QueueName), Queue>,
-    pub(crate) by_id: RowCache<QueueId, Queue>,
+    pub(crate) by_id: RowCache<ResourceId, Queue>,
     /// The partitions of delivery queues that have messages to push.
     pub(crate) ready: ReadyPartitions,
     /// The last failed delivery in each partition of a delivery queue.
@@ -35,7 +35,7 @@ impl State {
     pub(crate) fn queue_by_id(
         &self,
         catalog: &LocalCatalog,
-        number: QueueId,
+        number: ResourceId,
     ) -> Option<Arc<Queue>> {
         self.by_id.get(catalog, &number, |catalog| {
             catalog
@@ -50,7 +50,7 @@ impl State {
     pub(crate) fn mark_ready(
         &self,
         catalog: &LocalCatalog,
-        queue: QueueId,
+        queue: ResourceId,
         partition: PartitionId,
     ) -> bool {
         // A queue that the local catalog lacks may be a new delivery queue. The worker catches up with the catalog to
@@ -69,8 +69,8 @@ impl State {
     /// Marks the queues that already have claimable messages in a partition that this node has started to lead.
     pub(crate) fn on_became_leader(&self, catalog: &LocalCatalog, group: &Group) {
         self.failures.clear_partition(group.id());
-        let claimable: Vec<QueueId> = group.read(|p| {
-            let is_claimable = |id: &QueueId| p.queue(*id).is_some_and(|v| v.claimable_now());
+        let claimable: Vec<ResourceId> = group.read(|p| {
+            let is_claimable = |id: &ResourceId| p.queue(*id).is_some_and(|v| v.claimable_now());
             p.queues().filter(is_claimable).collect()
         });
         for queue in claimable {

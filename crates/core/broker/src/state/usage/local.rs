@@ -8,7 +8,7 @@ use std::time::Duration;
 use levada_engine::{BlockRef, Catalog};
 use levada_replica::{Group, block_id};
 use levada_router::Router;
-use levada_types::{AccountId, LogId, PartitionId, QueueId};
+use levada_types::{AccountId, PartitionId, ResourceId};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
@@ -46,9 +46,9 @@ pub(crate) struct LocalUsage {
 /// The results of a partition's previous measurement that can be reused.
 #[derive(Default)]
 struct MeasurementCache {
-    blocks: BTreeMap<LogId, BlockSizes>,
+    blocks: BTreeMap<ResourceId, BlockSizes>,
     /// For each table that accounts share, its total size at the last scan and the bytes of each account.
-    shared_tables: BTreeMap<QueueId, (u64, BytesByAccount)>,
+    shared_tables: BTreeMap<ResourceId, (u64, BytesByAccount)>,
 }
 
 enum UsageOwner {
@@ -147,7 +147,7 @@ impl MeasurementCache {
 
     /// The uncompressed sizes of the partition's logs and tables. A log can have two entries: one for its local blocks, and one for
     /// the rest.
-    fn resource_sizes(&mut self, router: &Router, group: &Group) -> Vec<(QueueId, u64)> {
+    fn resource_sizes(&mut self, router: &Router, group: &Group) -> Vec<(ResourceId, u64)> {
         let mut previous = std::mem::take(&mut self.blocks);
         let mut sizes = Vec::new();
         group.read(|partition| {
@@ -182,7 +182,12 @@ impl MeasurementCache {
         sizes
     }
 
-    fn item_sizes(&mut self, group: &Group, table: QueueId, table_bytes: u64) -> &BytesByAccount {
+    fn item_sizes(
+        &mut self,
+        group: &Group,
+        table: ResourceId,
+        table_bytes: u64,
+    ) -> &BytesByAccount {
         let (scanned_bytes, sizes) = self.shared_tables.entry(table).or_default();
         if *scanned_bytes != table_bytes {
             *scanned_bytes = table_bytes;
@@ -201,10 +206,10 @@ impl MeasurementCache {
 
 /// The owner that a resource's bytes count against; `None` for a deleted resource, and for data that all accounts
 /// share.
-fn usage_owner(catalog: &Catalog, id: QueueId) -> Option<UsageOwner> {
+fn usage_owner(catalog: &Catalog, id: ResourceId) -> Option<UsageOwner> {
     // A delivery queue without its own catalog row counts against the owner of its subscription's topic.
     let id = match id.subscription() {
-        Some(number) => QueueId(catalog.subscription(number)?.topic),
+        Some(number) => ResourceId(catalog.subscription(number)?.topic),
         None => id,
     };
     let account = if let Some(queue) = catalog.queue(id) {

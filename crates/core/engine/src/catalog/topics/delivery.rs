@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use levada_types::{QueueId, Timestamp, limits};
+use levada_types::{ResourceId, Timestamp, limits};
 
 use crate::catalog::Catalog;
 use crate::effects::Effects;
@@ -23,7 +23,7 @@ impl Catalog {
 
     /// The row of a queue. For a subscription's on-demand (implicit) delivery queue, the row is derived from the
     /// subscription.
-    pub fn queue_or_delivery_queue(&self, id: QueueId) -> Option<Cow<'_, QueueRow>> {
+    pub fn queue_or_delivery_queue(&self, id: ResourceId) -> Option<Cow<'_, QueueRow>> {
         self.queue(id)
             .map(Cow::Borrowed)
             .or_else(|| self.implicit_queue(id).map(Cow::Owned))
@@ -31,7 +31,7 @@ impl Catalog {
 
     /// Derives the row of a subscription's on-demand delivery queue, which belongs to the topic's owner and is stored
     /// in the topic's partitions.
-    pub(crate) fn implicit_queue(&self, id: QueueId) -> Option<QueueRow> {
+    pub(crate) fn implicit_queue(&self, id: ResourceId) -> Option<QueueRow> {
         let subscription = self.subscription(id.subscription()?)?;
         let topic = self.topic(subscription.topic)?;
         Some(QueueRow {
@@ -58,7 +58,7 @@ impl Catalog {
         effects: &mut Effects,
     ) -> u64 {
         if delivery.is_implicit {
-            return QueueId::implicit(subscription.subscription).0;
+            return ResourceId::implicit(subscription.subscription).0;
         }
         let queue = self.next_queue;
         self.next_queue += 1;
@@ -77,7 +77,7 @@ impl Catalog {
             subscription: subscription.subscription,
             ..QueueRow::default()
         };
-        effects.catalog_queues.push(QueueId(queue));
+        effects.catalog_queues.push(ResourceId(queue));
         self.add_queue_to_resource_counts(&row);
         self.queues.insert(queue, row);
         queue
@@ -87,7 +87,7 @@ impl Catalog {
     pub(super) fn drop_delivery_queue(&mut self, queue: u64, effects: &mut Effects) {
         if let Some(row) = self.queues.remove(&queue) {
             self.adjust_resource_counts(&row.partitions, false);
-            effects.catalog_queues.push(QueueId(queue));
+            effects.catalog_queues.push(ResourceId(queue));
         }
     }
 }

@@ -13,7 +13,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 
 use super::{Catalog, Name, ids_after_name};
 use crate::effects::Effects;
@@ -226,7 +226,7 @@ impl Catalog {
                 ..old.clone()
             };
         }
-        effects.catalog_queues.push(QueueId(row.topic));
+        effects.catalog_queues.push(ResourceId(row.topic));
         self.topics.insert(row.clone());
         Ok(row)
     }
@@ -271,7 +271,7 @@ impl Catalog {
             let partitions = row.partitions.clone();
             self.adjust_resource_counts(&partitions, false);
         }
-        effects.catalog_queues.push(QueueId(command.topic));
+        effects.catalog_queues.push(ResourceId(command.topic));
         let subscriptions = self.topics.rows.get(&command.topic);
         let subscriptions = subscriptions.map(|topic| &topic.subscriptions);
         let some: Vec<u64> = subscriptions
@@ -373,7 +373,7 @@ impl Catalog {
 
     /// Increments a topic's version, and returns the new version.
     fn bump_topic_version(&mut self, topic: u64, effects: &mut Effects) -> u64 {
-        effects.catalog_queues.push(QueueId(topic));
+        effects.catalog_queues.push(ResourceId(topic));
         let topic = self.topics.rows.get_mut(&topic);
         topic.map_or(0, |topic| {
             topic.row.version += 1;
@@ -386,7 +386,9 @@ impl Catalog {
         let Some(row) = self.topics.remove_subscription(subscription) else {
             return;
         };
-        effects.catalog_queues.push(QueueId::implicit(subscription));
+        effects
+            .catalog_queues
+            .push(ResourceId::implicit(subscription));
         if row.queue != 0 {
             self.drop_delivery_queue(row.queue, effects);
         }

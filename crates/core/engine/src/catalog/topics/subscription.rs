@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use levada_types::QueueId;
+use levada_types::ResourceId;
 
 use crate::proto::SubscriptionRow;
 use crate::transfer::hash_u64;
@@ -98,10 +98,10 @@ impl Subscription {
 
     /// The queue that buffers undelivered messages. An SQS subscription uses it only while the subscribed queue cannot
     /// accept them.
-    pub fn backlog_queue(&self) -> QueueId {
+    pub fn backlog_queue(&self) -> ResourceId {
         match self.queue {
-            0 => QueueId::implicit(self.number),
-            queue => QueueId(queue),
+            0 => ResourceId::implicit(self.number),
+            queue => ResourceId(queue),
         }
     }
 

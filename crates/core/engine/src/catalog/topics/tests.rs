@@ -77,7 +77,11 @@ fn subscription_changes_increment_the_topic_version() {
     assert_eq!((counts.confirmed, counts.deleted), (0, 1));
     assert_eq!(
         fx.catalog_queues,
-        [QueueId::implicit(2), QueueId(row.queue), QueueId(1)]
+        [
+            ResourceId::implicit(2),
+            ResourceId(row.queue),
+            ResourceId(1)
+        ]
     );
 }
 
@@ -86,7 +90,7 @@ fn delivery_queue_is_hidden_and_removed_with_its_subscription() {
     let mut catalog = Catalog::default();
     create(&mut catalog, "a").unwrap();
     let row = subscribe(&mut catalog, 1, "x").row.unwrap();
-    let queue = catalog.queue(QueueId(row.queue)).unwrap().clone();
+    let queue = catalog.queue(ResourceId(row.queue)).unwrap().clone();
     assert_eq!((queue.subscription, &*queue.name), (2, "subscription-2"));
     assert!(catalog.queue_by_name("1", "r", &queue.name).is_none());
     assert!(catalog.queues_by_prefix("1", "r", "", None, 9).is_empty());
@@ -100,7 +104,7 @@ fn delivery_queue_is_hidden_and_removed_with_its_subscription() {
         if_version: 0,
     };
     catalog.drop_topic(&drop, &mut fx).unwrap();
-    assert!(catalog.queue(QueueId(row.queue)).is_none());
+    assert!(catalog.queue(ResourceId(row.queue)).is_none());
     assert_eq!(catalog.resource_count_in(PartitionId(3)), 0);
     assert!(catalog.deleted_at("1", "r", &queue.name).is_none());
 }

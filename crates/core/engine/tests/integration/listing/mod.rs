@@ -1,13 +1,13 @@
 //! Checks the lists of a queue's messages against its counts.
 
 use levada_engine::{Partition, Selection};
-use levada_types::QueueId;
+use levada_types::ResourceId;
 
 /// Messages per page of a listing. It is small, so that page boundaries fall between consecutive messages.
 const PAGE_SIZE: usize = 2;
 
 /// Asserts that each message is listed once and in order, and has a visibility deadline unless it is available.
-pub(crate) fn check(partition: &Partition, queue: QueueId) {
+pub(crate) fn check(partition: &Partition, queue: ResourceId) {
     let counts = partition.queue(queue).expect("configured").counts;
     let mut all = Vec::new();
     for (selection, count) in [

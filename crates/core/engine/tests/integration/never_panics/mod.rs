@@ -205,7 +205,7 @@ fn queue_op() -> BoxedStrategy<command::Kind> {
         3 => delete,
         3 => change,
         1 => number().prop_map(|queue| command::Kind::Purge(proto::Purge { queue })),
-        1 => number().prop_map(|queue| command::Kind::DropQueue(proto::DropQueue { queue })),
+        1 => number().prop_map(|queue| command::Kind::DropResource(proto::DropResource { resource: queue })),
     ]
     .boxed()
 }

@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 
 use levada_engine::proto::{self, catalog, catalog_outcome, command, outcome};
 use levada_engine::{Catalog, queue_config_of};
-use levada_types::QueueId;
+use levada_types::ResourceId;
 
 use super::times::show_ms;
 use super::{Script, ScriptArgs};
@@ -101,7 +101,7 @@ impl Script {
             .partition
             .catalog()
             .expect("partition 0 has it");
-        let queue = || QueueId(words.plain[1].parse().expect("a queue"));
+        let queue = || ResourceId(words.plain[1].parse().expect("a queue"));
         match words.plain[0] {
             "list" => {
                 let prefix = words.plain.get(1).unwrap_or(&"");

@@ -39,7 +39,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use levada_engine::proto::{self, command, outcome};
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 
 use crate::support::Node;
 use times::{parse_ms, show_ms};
@@ -212,7 +212,7 @@ impl Script {
                 command::Kind::RaiseFormat(proto::RaiseFormat { format })
             }
             "purge" => command::Kind::Purge(proto::Purge { queue }),
-            "drop" => command::Kind::DropQueue(proto::DropQueue { queue }),
+            "drop" => command::Kind::DropResource(proto::DropResource { resource: queue }),
             "move" => self.move_command(p, queue, words),
             "shard" => self.shard(queue, words),
             "put" => shard::put_records_command(queue, words),
@@ -291,7 +291,7 @@ impl Script {
     fn move_command(&mut self, p: u32, queue: u64, words: &ScriptArgs<'_>) -> command::Kind {
         let max = words.number("max").unwrap_or(10) as usize;
         let (to_queue, to_partition) = words.plain[4].split_once('@').expect("Q@P");
-        let positions = self.node(p).partition.peek_ready(QueueId(queue), max);
+        let positions = self.node(p).partition.peek_ready(ResourceId(queue), max);
         let moves = positions.into_iter().map(|position| {
             self.messages += 1;
             proto::Move {
@@ -350,7 +350,7 @@ impl Script {
 
     fn counts(&mut self, p: u32, queue: u64) -> String {
         let partition = &self.node(p).partition;
-        let Some(view) = partition.view_any_queue(QueueId(queue)) else {
+        let Some(view) = partition.view_any_queue(ResourceId(queue)) else {
             return "no such queue".into();
         };
         let counts = view.counts;

@@ -2,7 +2,7 @@
 
 use levada_engine::LogSlice;
 use levada_engine::proto::{self, command};
-use levada_types::{QueueId, Timestamp};
+use levada_types::{ResourceId, Timestamp};
 use prost::Message as _;
 
 use super::times::{parse_ms, show_ms};
@@ -35,7 +35,7 @@ impl Script {
         let slice = self
             .node(p)
             .partition
-            .shard_slice(QueueId(log), from, 10, 1 << 20);
+            .shard_slice(ResourceId(log), from, 10, 1 << 20);
         match slice {
             None => vec!["no such shard".into()],
             Some(LogSlice::Block(block)) => vec![format!("in block {}", block.first)],
@@ -46,7 +46,11 @@ impl Script {
 
     pub(super) fn show_position_at(&mut self, p: u32, log: u64, words: &ScriptArgs<'_>) -> String {
         let at = Timestamp::from_millis(parse_ms(words.plain[3]));
-        match self.node(p).partition.position_bounds_at(QueueId(log), at) {
+        match self
+            .node(p)
+            .partition
+            .position_bounds_at(ResourceId(log), at)
+        {
             None => "no such shard".into(),
             Some((first, last)) => format!("from {first} to {last}"),
         }
@@ -54,7 +58,7 @@ impl Script {
 
     pub(super) fn show_shard_range(&mut self, p: u32, log: u64) -> String {
         let partition = &self.node(p).partition;
-        match partition.shard_or_archive(QueueId(log)) {
+        match partition.shard_or_archive(ResourceId(log)) {
             None => "no such shard".into(),
             Some(view) => {
                 let closed = if view.closed { ", closed" } else { "" };

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use levada_engine::proto::{self, Record, command, outcome};
 use levada_engine::{BlockRef, Effects, FORMAT, Location, Partition, Shipment};
-use levada_types::{PartitionId, QueueId, Timestamp};
+use levada_types::{PartitionId, ResourceId, Timestamp};
 use prost::Message;
 
 /// Blocks as a disk would hold them.
@@ -191,7 +191,7 @@ impl Node {
 
     /// The record at a position, from memory or from a block.
     pub(crate) fn record(&self, queue: u64, position: u64) -> Option<Record> {
-        match self.partition.locate(QueueId(queue), position)? {
+        match self.partition.locate(ResourceId(queue), position)? {
             Location::Tail(record) => Some(record),
             Location::Block(block) => {
                 let encoded = self.blocks[&block].get(&position)?.clone();

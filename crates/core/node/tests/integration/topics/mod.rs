@@ -160,7 +160,7 @@ async fn deleted_destination_does_not_block_delivery_to_an_https_subscription() 
     let stale = broker.set_subscription(row, None).await.expect("a leader");
     assert_eq!(stale, Err(CatalogError::Changed));
     let delivery = broker
-        .queue(levada_types::QueueId(confirmed.queue))
+        .queue(levada_types::ResourceId(confirmed.queue))
         .expect("a delivery queue");
     assert_eq!(delivery.subscription, Some(confirmed.subscription));
     let found = broker

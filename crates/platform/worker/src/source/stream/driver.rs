@@ -12,7 +12,7 @@ use super::checkpoint::Progress as _;
 use super::expiry::ExpiredShards;
 use super::handler::ShardHandler;
 use super::schedule::{Schedule, Wait};
-use super::shard_task::{Active, ERROR_DELAY, Route, ShardTask};
+use super::shard_task::{Active, ERROR_DELAY, RouteState, ShardTask};
 use crate::supervisor::resume_panic;
 use crate::worker::ConfigSource;
 
@@ -48,7 +48,7 @@ struct Plan {
 }
 
 pub(super) struct Driver<S: ConfigSource, H: ShardHandler<S>> {
-    route: Arc<Route<S, H>>,
+    route: Arc<RouteState<S, H>>,
     tasks: JoinSet<Ended<S::Config, H::Progress>>,
     schedule: Schedule<Box<Active<H::Progress>>>,
     expired: ExpiredShards,
@@ -62,7 +62,7 @@ where
     S: ConfigSource<Config: Clone + 'static> + Send + 'static,
     H: ShardHandler<S>,
 {
-    pub(super) fn new(route: Route<S, H>) -> Self {
+    pub(super) fn new(route: RouteState<S, H>) -> Self {
         Self {
             route: Arc::new(route),
             tasks: JoinSet::new(),

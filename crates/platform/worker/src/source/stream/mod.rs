@@ -20,7 +20,7 @@ use tokio::sync::Semaphore;
 
 use self::driver::Driver;
 use self::handler::{ShardHandler, StreamReader};
-use self::shard_task::Route;
+use self::shard_task::RouteState;
 use crate::limits::ROUTE_BYTES_MAX;
 use crate::worker::ConfigSource;
 
@@ -30,7 +30,7 @@ where
     S: ConfigSource<Config: Clone + 'static> + Send + 'static,
     H: ShardHandler<S>,
 {
-    let mut driver = Driver::new(Route {
+    let mut driver = Driver::new(RouteState {
         host: Arc::clone(host),
         reader,
         configs,

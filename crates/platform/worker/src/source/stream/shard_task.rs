@@ -25,7 +25,7 @@ pub(super) const ERROR_DELAY: Duration = Duration::from_secs(1);
 const LAG_DELAY: Duration = Duration::from_millis(50);
 
 /// The state that the tasks of a route share.
-pub(super) struct Route<S, H> {
+pub(super) struct RouteState<S, H> {
     pub(super) host: Arc<Host>,
     pub(super) reader: StreamReader,
     pub(super) configs: S,
@@ -53,7 +53,7 @@ pub(super) struct ShardTask<C, P> {
     pub(super) admission: Option<OwnedSemaphorePermit>,
 }
 
-impl<S: ConfigSource, H: ShardHandler<S>> Route<S, H> {
+impl<S: ConfigSource, H: ShardHandler<S>> RouteState<S, H> {
     /// Returns when the shard needs its next task, or `None` if it is closed and fully settled.
     pub(super) async fn run_task(
         &self,

@@ -5,7 +5,7 @@ use http::{HeaderValue, Request, Response, header};
 use http_body_util::BodyExt as _;
 use levada_host::Caller;
 use levada_types::{AccountId, Region, boxed};
-use levada_wire::Route;
+use levada_wire::ApiRoute;
 
 use super::{ConsoleApi, ConsoleError};
 use crate::api_call;
@@ -23,7 +23,7 @@ impl<'a> ConsoleApi<'a> {
         request: Request<Bytes>,
     ) -> Result<Response<Bytes>, ConsoleError> {
         let (mut head, body) = request.into_parts();
-        let mut route = Route::from_head(&self.gateway.apis, &head);
+        let mut route = ApiRoute::from_head(&self.gateway.apis, &head);
         // The Query protocol has its action in the body.
         if let Err(error) = route.read(&self.gateway.apis, &head, &body) {
             return Err(ConsoleError::new(error.status, error.message));

@@ -9,7 +9,7 @@ use levada_sns::codec as sns;
 use levada_sqs::codec as sqs;
 use levada_wire::api::{Query, Rest};
 use levada_wire::protocol::encode_error;
-use levada_wire::{Api, AwsError, Protocol, Route};
+use levada_wire::{Api, ApiRoute, AwsError, Protocol};
 
 /// A second service that is recognized by its actions.
 pub(crate) static STS: Api = Api {
@@ -65,13 +65,13 @@ fn head(method: &Method, uri: &Uri, headers: &HeaderMap) -> Parts {
 
 /// The protocol and service of a request whose body was not read.
 pub(crate) fn addressee(headers: &HeaderMap) -> (Protocol, &'static Api) {
-    let route = Route::from_head(&APIS, &head(&Method::POST, &Uri::default(), headers));
+    let route = ApiRoute::from_head(&APIS, &head(&Method::POST, &Uri::default(), headers));
     (route.protocol, route.api)
 }
 
 pub(crate) fn decode(method: &Method, uri: &Uri, headers: &HeaderMap, body: &Bytes) -> Incoming {
     let head = head(method, uri, headers);
-    let mut route = Route::from_head(&APIS, &head);
+    let mut route = ApiRoute::from_head(&APIS, &head);
     let call = route.read(&APIS, &head, body).and_then(|request| {
         let (action, body) = (request.action, &request.body);
         Ok(match route.api.signing_name {

@@ -167,7 +167,7 @@ def test_invalid_declarations_are_reported(serve, tmp_path):
         ('dev.init_dir = "absent"', "init scripts"),
         ('audit.stream = "a b"', "stream name"),
         ('data_dir = "~nobody/data"', "~USER"),
-        ('tiering = { url = "s3://b", endpoint = "http://a:port", access_key = "a", secret_key = "b" }', "tiering.endpoint is not a URL"),
+        ('tiering = { url = "s3://b", endpoint = "http://a:port", access_key = "a", secret_key = "b" }', "expected a URL"),
         ('auth = "enforce"\n' + declared("a", "SqsManagedSseEnabled = true"), "master key"),
         (declared("a", "VisibilityTimeout = 43201"), "VisibilityTimeout"),
         (declared("a", "ContentBasedDeduplication = true"), "ContentBasedDeduplication"),

@@ -52,6 +52,9 @@ fn frame_digests(file: &Path) -> Vec<Vec<String>> {
         let text = ffmpeg(
             "ffmpeg",
             &[
+                // Also compare the audio encoder's priming frame, which only the Matroska file marks for skipping.
+                "-flags2",
+                "+skip_manual",
                 "-i",
                 file,
                 "-map",

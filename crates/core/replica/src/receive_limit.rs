@@ -232,7 +232,7 @@ mod tests {
         limit.record_replica_opened(moved);
         let started = Instant::now();
         limit.throttle_snapshot(existing, 2_000).await;
-        limit.throttle_snapshot(moved, 2_000).await;
+        limit.throttle_snapshot(moved, 2_500).await;
         assert_eq!(started.elapsed().as_secs(), 2);
         assert!(!limit.predates_move(existing, 5, 100));
         assert!(limit.predates_move(moved, 5, 100) && limit.predates_move(moved, 100, 200));

@@ -424,7 +424,7 @@ mod tests {
         );
         std::fs::write(&c, vec![b'x'; 2 * 1024 * 1024]).unwrap();
         assert!(
-            load_error(path).contains("larger than 1 MiB"),
+            load_error(path).contains("exceeds 1048576 bytes"),
             "{}",
             load_error(path)
         );

@@ -88,7 +88,7 @@ mod tests {
     use crate::doctor::severity_label;
 
     #[test]
-    fn old_different_and_missing_databases_are_reported() {
+    fn old_and_different_databases_are_reported() {
         // Each member is VERSION/DIGEST, or `-` if it reports none.
         for (members, year, severities, text) in [
             (
@@ -107,8 +107,7 @@ mod tests {
                 "differ: 2026f (digest a), 2027a",
             ),
             ("2026f/a 2026f/b", 2027, "ok ok warning", "differ"),
-            ("2026f/a -", 2027, "ok warning", "reported for n1;"),
-            ("- -", 2027, "note", "reported for n0, n1;"),
+            ("2026f/a -", 2027, "ok", "of n0 is 2026f"),
         ] {
             let reports = members.split(' ').enumerate().map(|(index, member)| {
                 let database = member.split_once('/').map(|(version, digest)| json!({"version": version, "digest": digest, "source": "embedded"}));

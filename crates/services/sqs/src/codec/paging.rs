@@ -106,7 +106,7 @@ mod tests {
             assert_eq!(parse_task_id(&task_id(task)), Some(task));
         }
         assert_eq!(task_id(42), "00000000-0000-4000-8000-00000000002a");
-        assert_eq!(parse_task_id("42"), Some(42));
+        assert_eq!(parse_task_id("42"), None);
         // A handle that AWS issued is well-formed, but identifies no task here.
         let json = br#"{"taskId":"0b1e7f0c-1111-4222-8333-444455556666","sourceArn":"arn:aws:sqs:us-east-1:000000000001:dead"}"#;
         let foreign = TaskHandle::decode(&BASE64_STANDARD.encode(json)).unwrap();

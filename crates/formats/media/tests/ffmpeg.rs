@@ -69,11 +69,8 @@ fn frame_digests(file: &Path) -> Vec<Vec<String>> {
         let lines = text.lines().filter(|line| !line.starts_with('#'));
         lines
             .map(|line| {
-                line.rsplit(',')
-                    .next()
-                    .unwrap_or_default()
-                    .trim()
-                    .to_owned()
+                // The hash of the data precedes those of any side data.
+                line.split(',').nth(5).unwrap_or_default().trim().to_owned()
             })
             .collect()
     };

@@ -148,7 +148,7 @@ async fn describe(
         shard_id: Some(stream.shard_id()),
         sequence_number_range: Some(shapes::SequenceNumberRange {
             starting_sequence_number: Some(stream.sequence_number(SHARD_START)),
-            ending_sequence_number: last.map(|last| stream.sequence_number(last.max(SHARD_START))),
+            ending_sequence_number: last.map(|last| stream.sequence_number(last)),
         }),
         parent_shard_id: None,
     };

@@ -156,6 +156,18 @@ def test_a_version_cannot_be_skipped_but_an_unfinalized_upgrade_is_migrated(rele
         check(load, cluster)
 
 
+@pytest.mark.parametrize("released_binary", [released.FORMAT_6], indirect=True)
+def test_a_majority_continues_to_serve_beside_a_rejected_member(released_binary):
+    with Cluster(3) as cluster:
+        first, _, third = cluster.nodes
+        third.kill()
+        third.wipe()
+        third.binary = released_binary
+        third.launch()
+        eventually(lambda: "rejecting a peer" in first.log_text())
+        first.wait_for("/health/serving", 10)
+
+
 def test_membership_changes_are_rejected_while_version_numbers_differ(store, tmp_path):
     # Only the number matters here, so the test needs no build of a release.
     current = subprocess.run([binary(), "version"], check=True, capture_output=True, text=True).stdout.split()[1]

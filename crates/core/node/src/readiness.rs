@@ -35,7 +35,12 @@ impl Readiness {
             return Err(reason.to_string());
         }
         let peers = members.peers().members();
-        if let Some((_, peer)) = peers.iter().find(|(_, peer)| peer.is_outdated()) {
+        // With a majority, an outdated member is no worse than one that is down.
+        if let Some((_, peer)) = peers.iter().find(|(_, peer)| peer.is_outdated())
+            && !self
+                .router
+                .has_majority(&members.all().into_keys().collect())
+        {
             return Err(format!(
                 "rejected the member {}: {OUTDATED_PEER}",
                 peer.address()

@@ -64,7 +64,7 @@ def test_a_busy_queue_spreads_to_a_new_node(tmp_path):
 
 
 def test_queues_share_partitions_and_older_queues_move_to_them():
-    with small_cluster(3, {"LEVADA_PARTITIONS": "3"}) as cluster:
+    with small_cluster(3, {"LEVADA_PARTITIONS": "3"}) as cluster, ThreadPoolExecutor(48) as pool:
         first = cluster.nodes[0]
         sqs = client(first, "sqs")
 
@@ -83,12 +83,14 @@ def test_queues_share_partitions_and_older_queues_move_to_them():
 
         def has_moved():
             before = waiting("old")
-            for node in cluster.nodes:
-                sent.append(send(node, urls["old"], 2, "x" * 1_000))
-                send(node, urls["a"], 2, "x" * 10_000)
+            # A queue moves only above a minimum rate, which sequential requests do not reach on a slow disk.
+            small = [pool.submit(send, node, urls["old"], 1) for node in cluster.nodes * 12]
+            large = [pool.submit(send, node, urls["a"], 1, "x" * 10_000) for node in cluster.nodes * 4]
+            sent.extend(request.result() for request in small)
+            assert all(request.result() == 10 for request in large)
             return {partition for partition, count in waiting("old").items() if count != before.get(partition)} == {7, 8, 9}
 
-        eventually(has_moved, 120, lambda: parts(first, "old"))
+        eventually(has_moved, 120, lambda: parts(first, "old"), interval_s=1)
         assert (waiting("old").keys(), waiting("a").keys()) == (old | {7, 8, 9}, {7, 8, 9})
         received = 0
         while messages := sqs.receive_message(QueueUrl=urls["old"], MaxNumberOfMessages=10, VisibilityTimeout=3600).get("Messages"):

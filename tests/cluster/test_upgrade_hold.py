@@ -29,8 +29,8 @@ def test_old_data_is_migrated_before_the_node_serves_unless_the_setting_holds_it
     node.environment |= HOLD
     node.launch()
     reason = "upgrade.hold prevents the migration from data format 6 to 8"
-    eventually(lambda: reason in node.log_text())
-    assert reason in node.text("/health/ready") and node.status("/health/serving") == 503
+    eventually(lambda: reason in (node.text("/health/ready") or "") and reason in node.log_text(), said=node.log_text)
+    assert node.status("/health/serving") == 503
     node.kill()
 
     del node.environment["LEVADA_UPGRADE_HOLD"]

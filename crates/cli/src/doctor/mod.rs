@@ -199,12 +199,14 @@ async fn check_cluster_health(node: &NodeArgs, is_strict: bool) -> Vec<Finding> 
             for (subject, checked) in others {
                 match checked {
                     Ok(found) => findings.extend(found),
-                    Err(error) if is_strict => findings.push(Finding::problem(format!(
-                        "failed to check the {subject}: {error}"
-                    ))),
-                    Err(error) => findings.push(Finding::warning(format!(
-                        "failed to check the {subject}: {error}"
-                    ))),
+                    Err(error) => {
+                        let text = format!("failed to check the {subject}: {error}");
+                        findings.push(if is_strict {
+                            Finding::problem(text)
+                        } else {
+                            Finding::warning(text)
+                        });
+                    }
                 }
             }
             findings

@@ -51,7 +51,7 @@ pub(crate) async fn admit(
             };
             match reserved {
                 Ok(reservation) => admitted.reservations.push(reservation),
-                Err(_) if broker.can_defer_delivery(topic) => {
+                Err(_) if topic.can_defer_delivery() => {
                     full.insert(owner);
                 }
                 Err(exceeded) => return Err(error(exceeded)),
@@ -98,7 +98,7 @@ fn divert_copies(
     {
         if to.queue.subscription.is_none()
             && is_blocked(&to.queue)
-            && broker.can_defer_delivery(topic)
+            && topic.can_defer_delivery()
             && let Some(queue) = broker.queue(ResourceId::implicit(to.subscription))
         {
             to.queue = queue;

@@ -120,7 +120,7 @@ impl Publisher<'_> {
             // Checked first, because loading the subscribers of a large topic is slow.
             if self.broker.unfiltered_subscription_count(topic) * messages.len() > direct_copies_max
                 && let Some(topic) = self.broker.topic(topic)
-                && self.broker.can_defer_delivery(&topic)
+                && topic.can_defer_delivery()
             {
                 return self.store(&topic, messages).await;
             }
@@ -151,8 +151,7 @@ impl Publisher<'_> {
                 tally.filtered_out +=
                     subscribers.subscriptions.len() - selected.subscriptions.len();
                 copies += selected.subscriptions.len();
-                if copies > direct_copies_max && self.broker.can_defer_delivery(&subscribers.topic)
-                {
+                if copies > direct_copies_max && subscribers.topic.can_defer_delivery() {
                     return self.store(&subscribers.topic, messages).await;
                 }
                 matches.push(selected);

@@ -38,6 +38,12 @@ impl Topic {
         self.row.name.ends_with(".fifo")
     }
 
+    /// Whether the topic may deliver a message later, in a fan-out or through a subscription's backlog. A FIFO topic may
+    /// not, because both reorder messages.
+    pub fn can_defer_delivery(&self) -> bool {
+        !self.is_fifo()
+    }
+
     /// The partitions that store the topic's messages.
     pub fn partitions(&self) -> &[PartitionId] {
         &self.partitions

@@ -50,12 +50,6 @@ pub struct FanOutPage {
 }
 
 impl Broker {
-    /// Whether a topic may deliver a message later, in a fan-out or through a subscription's backlog. A FIFO topic may
-    /// not, because both reorder messages.
-    pub fn can_defer_delivery(&self, topic: &Topic) -> bool {
-        !topic.is_fifo()
-    }
-
     /// The number of a topic's subscriptions that get every message.
     pub fn unfiltered_subscription_count(&self, topic: u64) -> usize {
         self.router

@@ -126,6 +126,7 @@ tests:
     input_series:
       - {series: 'levada_member_disk_full{instance="a", address="c:7100"}', values: '0 1 1 0'}
       - {series: 'levada_disk_stalled{instance="a"}', values: '0 1 1 0'}
+      - {series: 'levada_checkpoints_failing{instance="a"}', values: '0 2 2 0'}
     promql_expr_test:
       - expr: *firing
         eval_time: 1m
@@ -135,6 +136,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="LevadaDiskFull", address="c:7100"}', value: 1}
           - {labels: '{alertname="LevadaDiskStalled", instance="a"}', value: 1}
+          - {labels: '{alertname="LevadaCheckpointsFailing", instance="a"}', value: 1}
       - expr: *firing
         eval_time: 3m
         exp_samples: []

@@ -138,6 +138,13 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} is not completing writes"
           action: "Do not stop another node. Replace this node if its disk does not recover."
+      - alert: LevadaCheckpointsFailing
+        expr: levada_checkpoints_failing > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write checkpoints, so its Raft log keeps growing"
+          action: "Run `levada doctor` for the cause, and check the disk and its free space."
       - alert: LevadaContinuousBackupStale
         expr: >-
           min by (job, namespace) (levada_backup_age_seconds{kind="continuous"})

@@ -16,7 +16,7 @@ use levada_node::{Environment, Node, NodeOptions, StartError, StartPhase, StoreP
 use levada_replica::{Blocking, Host};
 use levada_rpc::{PeerTls, Transport};
 use levada_storage::fault::{Fault, FaultDisk};
-use levada_storage::{BlockStore, CheckpointStore, LocalKey, LogStore, MasterKeys, Space};
+use levada_storage::{BlockStore, LocalKey, LogStore, MasterKeys, Space};
 use levada_types::{AccountId, Timestamp};
 
 pub(crate) use self::files::LogDamage;
@@ -121,15 +121,15 @@ pub(crate) struct Machine {
     trace: Arc<Trace>,
     random: Random,
     disk: Arc<FaultDisk>,
-    /// Stays open across crashes, because every save is atomic and durable before it returns.
-    checkpoints: Arc<Mutex<Option<Arc<CheckpointStore>>>>,
+    /// Canary: each checkpoint omits one changed page.
+    pub(crate) omits_changed_page: bool,
     /// The offset of the wall clock from true time.
     skew_ms: Arc<AtomicI64>,
     free_bytes: Arc<AtomicU64>,
     /// Whether its free space depends on its files; see [`volume`].
     pub(crate) has_small_volume: bool,
     pub(crate) repair: levada_node::RepairOptions,
-    pub(crate) scrub: levada_broker::ScrubOptions,
+    pub(crate) scrub: levada_node::ScrubOptions,
     pub(crate) tier: Option<levada_broker::tier::TierOptions>,
     latency: DiskLatency,
     log_file_bytes: u64,
@@ -175,12 +175,12 @@ impl Machine {
             trace,
             random,
             disk,
-            checkpoints: Arc::default(),
+            omits_changed_page: false,
             skew_ms: Arc::default(),
             free_bytes: Arc::new(AtomicU64::new(DISK_BYTES)),
             has_small_volume: false,
             repair: levada_node::RepairOptions::default(),
-            scrub: levada_broker::ScrubOptions::default(),
+            scrub: levada_node::ScrubOptions::default(),
             tier: None,
             latency: DiskLatency::default(),
             log_file_bytes: LOG_FILE_BYTES,
@@ -292,12 +292,12 @@ impl Machine {
                 total_bytes: DISK_BYTES,
             })
         };
-        let (disk, checkpoints) = (self.disk.clone(), self.checkpoints.clone());
+        let (disk, omits_changed_page) = (self.disk.clone(), self.omits_changed_page);
         let log_file_bytes = self.log_file_bytes;
         let ends = process.ended.clone();
         let (stores, ended) = (process.stores.clone(), process.ended.clone());
         let open = move |paths: &StorePaths| {
-            let opened = open_stores(paths, log_file_bytes, &disk, &checkpoints, &ended)?;
+            let opened = open_stores(paths, log_file_bytes, &disk, omits_changed_page, &ended)?;
             *lock(&stores) = Some((opened.log.clone(), opened.blocks.clone()));
             Ok(opened)
         };
@@ -454,7 +454,6 @@ impl Machine {
     /// Empties the disk of a machine whose process has ended.
     pub(crate) fn wipe(&mut self) -> io::Result<()> {
         event!(self.trace, "machine {} is wiped", self.id);
-        *lock(&self.checkpoints) = None;
         self.disk.untrack_files();
         match std::fs::remove_dir_all(&self.dir) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),

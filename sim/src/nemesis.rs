@@ -96,6 +96,8 @@ pub(crate) enum Canary {
     NoTimelines,
     /// Messages that reach no consumer are not released.
     NoRelease,
+    /// Each checkpoint omits one changed page.
+    OmittedPage,
 }
 
 const KINDS: [Kind; 23] = [
@@ -192,7 +194,7 @@ impl Nemesis {
             Canary::LyingDisks => &[Kind::PowerLossOfAll],
             Canary::EarlyAnswers => &[Kind::EarlyAnswers],
             Canary::NoTimelines => &[Kind::RevertBesideLag],
-            Canary::StaleRead => &[Kind::CatalogFirst],
+            Canary::StaleRead | Canary::OmittedPage => &[Kind::CatalogFirst],
             Canary::SeparateCaptures
             | Canary::NoRelease
             | Canary::NoRepair

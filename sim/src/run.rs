@@ -161,6 +161,10 @@ pub(crate) fn run(options: Options<'_>, dir: &Path) -> Result<Report, Failure> {
         }
         Some(Canary::StaleRead) => levada_worker::STALE_READ_CANARY.store(true, Ordering::Relaxed),
         Some(Canary::NoRelease) => levada_broker::NO_RELEASE_CANARY.store(true, Ordering::Relaxed),
+        Some(Canary::OmittedPage) => world
+            .machines
+            .iter_mut()
+            .for_each(|m| m.omits_changed_page = true),
         Some(Canary::NoRepair) => repair::set_delay(&mut world, 0),
         Some(
             Canary::UnverifiedUpload

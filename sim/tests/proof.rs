@@ -118,6 +118,19 @@ fn disks_that_ignore_syncs_are_detected() {
     canary("lying-disks", "3");
 }
 
+#[test]
+fn checkpoint_that_omits_a_changed_page_is_detected() {
+    let run = simulate(&[
+        "--canary",
+        "omitted-page",
+        "--seed",
+        "1",
+        "--fault-secs",
+        "12",
+    ]);
+    assert!(!run.succeeded, "nothing was found: {}", run.stdout);
+}
+
 /// Regression: a partitioned leader reported a shard's end without confirming its leadership.
 #[test]
 #[ignore = "slow"]

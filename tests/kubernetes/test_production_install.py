@@ -194,7 +194,7 @@ def test_the_backup_token_authorizes_only_backups(release):
             connection.request("POST", f"/_levada/{operation}", "{}", {"content-type": "application/json", "x-levada-backup-token": token})
             return connection.getresponse().status
 
-    assert [status("backup/begin", token) for token in (BACKUP_TOKEN, "", "x" * 32)] == [200, 403, 403]
+    assert [status("backup/start", token) for token in (BACKUP_TOKEN, "", "x" * 32)] == [200, 403, 403]
     assert {status(operation, BACKUP_TOKEN) for operation in ("cluster/rebalance", "queues/list", "report")} == {403}
 
 

@@ -5,20 +5,17 @@ use std::fmt;
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
-use levada_server::backup::incremental::Store;
-use levada_server::backup::{
-    BackupError, Cipher, FileSummary, MANIFEST_FILE, Manifest, PartitionWriter,
-};
+use levada_server::backup::BackupError;
+use levada_server::backup::incremental::{FULL_BACKUP_MANIFEST, INCOMPLETE_FILE, Store};
+use levada_server::backup::legacy::MANIFEST_FILE;
 
 use crate::connection::ProfileArgs;
 use crate::error::Error;
-use crate::s3::{Bucket, Upload};
+use crate::s3::Bucket;
 
-/// The file that marks a full backup with gaps. Retention cannot use the manifest, because it needs no permission to read.
-const INCOMPLETE_FILE: &str = "INCOMPLETE";
-const INCOMPLETE_TEXT: &str = "This backup lacks tiered objects that could not be read.\n";
+/// A full backup is finished once it has one of these files.
+const MANIFESTS: [&str; 2] = [FULL_BACKUP_MANIFEST, MANIFEST_FILE];
 
 /// The state of a full backup, according to the names of its files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,7 +30,10 @@ pub(crate) enum BackupStatus {
 
 impl BackupStatus {
     fn from_files(has_file: impl Fn(&str) -> bool) -> Self {
-        match (has_file(MANIFEST_FILE), has_file(INCOMPLETE_FILE)) {
+        match (
+            MANIFESTS.into_iter().any(&has_file),
+            has_file(INCOMPLETE_FILE),
+        ) {
             (false, _) => Self::Unfinished,
             (true, true) => Self::Incomplete,
             (true, false) => Self::Complete,
@@ -47,14 +47,6 @@ pub(crate) enum BackupLocation {
     Dir(PathBuf),
     /// A prefix of a bucket.
     Bucket(Bucket),
-}
-
-/// A partition's file that is being written.
-pub(crate) enum FileWriter {
-    /// Into a directory.
-    Dir(PartitionWriter),
-    /// Into a bucket.
-    Bucket(Box<Upload>),
 }
 
 impl BackupLocation {
@@ -90,44 +82,6 @@ impl BackupLocation {
         }
     }
 
-    /// Creates or replaces a partition's file, encrypted if a cipher is given.
-    pub(crate) fn create(
-        &self,
-        partition: u32,
-        applied_index: u64,
-        cipher: Option<Arc<Cipher>>,
-    ) -> Result<FileWriter, Error> {
-        Ok(match self {
-            Self::Dir(dir) => FileWriter::Dir(PartitionWriter::create(
-                dir,
-                partition,
-                applied_index,
-                cipher,
-            )?),
-            Self::Bucket(bucket) => {
-                FileWriter::Bucket(Box::new(bucket.upload(partition, applied_index, cipher)))
-            }
-        })
-    }
-
-    /// Writes the manifest, which finishes the backup.
-    pub(crate) async fn write_manifest(&self, manifest: &Manifest) -> Result<(), Error> {
-        if manifest.gaps() > 0 {
-            match self {
-                Self::Dir(dir) => std::fs::write(dir.join(INCOMPLETE_FILE), INCOMPLETE_TEXT)?,
-                Self::Bucket(bucket) => {
-                    bucket
-                        .put_file(INCOMPLETE_FILE, INCOMPLETE_TEXT.into())
-                        .await?
-                }
-            }
-        }
-        match self {
-            Self::Dir(dir) => Ok(manifest.write(dir)?),
-            Self::Bucket(bucket) => bucket.put_file(MANIFEST_FILE, manifest.to_json()?).await,
-        }
-    }
-
     /// The names at this location, and the state of each as a backup.
     pub(crate) async fn backups(&self) -> Result<BTreeMap<String, BackupStatus>, Error> {
         let dir = match self {
@@ -152,13 +106,18 @@ impl BackupLocation {
     /// Deletes a backup. The manifest is deleted first, so that a partly deleted backup does not count as complete.
     pub(crate) async fn delete(&self, name: &str) -> Result<(), Error> {
         let dir = match self {
-            Self::Bucket(bucket) => return bucket.delete(name).await,
+            Self::Bucket(bucket) => return bucket.delete(name, &MANIFESTS).await,
             Self::Dir(dir) => dir.join(name),
         };
-        match std::fs::remove_file(dir.join(MANIFEST_FILE)) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error.into()),
-            _ => Ok(std::fs::remove_dir_all(dir)?),
+        for manifest in MANIFESTS {
+            match std::fs::remove_file(dir.join(manifest)) {
+                Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                    return Err(error.into());
+                }
+                _ => {}
+            }
         }
+        Ok(std::fs::remove_dir_all(dir)?)
     }
 
     /// Blocking access to the files; use it within `block_in_place`.
@@ -173,38 +132,6 @@ impl BackupLocation {
 impl fmt::Display for BackupLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.store().location().display().fmt(f)
-    }
-}
-
-impl FileWriter {
-    /// Appends a chunk of a partition as the node sent it. Returns the file's row and block counts.
-    pub(crate) async fn add(&mut self, chunk: Vec<u8>) -> Result<(usize, usize), Error> {
-        let summary = match self {
-            Self::Dir(writer) => {
-                writer.add(chunk.into())?;
-                writer.summary()
-            }
-            Self::Bucket(upload) => {
-                upload.add(chunk).await?;
-                upload.summary()
-            }
-        };
-        Ok((summary.rows, summary.blocks))
-    }
-
-    /// Makes the file durable.
-    pub(crate) async fn finish(self) -> Result<FileSummary, Error> {
-        match self {
-            Self::Dir(writer) => Ok(writer.finish()?),
-            Self::Bucket(upload) => upload.finish().await,
-        }
-    }
-
-    /// Aborts an upload, so that the store does not keep parts of an incomplete file.
-    pub(crate) async fn abandon(self) {
-        if let Self::Bucket(upload) = self {
-            upload.abandon().await;
-        }
     }
 }
 

@@ -1,9 +1,5 @@
 //! A backup's files in a bucket of any store with S3's API: by path-style requests, signed with the keys in AWS's usual
 //! variables. The keys are never logged or printed.
-//!
-//! Each partition's file is streamed; a long one by a multipart upload, which is not visible until it is complete. The
-//! manifest is written last: without it there is no backup. Each backup has its own file names, so that two backups to
-//! one prefix at the same time can't mix.
 
 mod backup_set;
 mod transport;
@@ -18,23 +14,15 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use levada_client::root_cause;
 use levada_firehose::{RetryPolicy, open_bucket_with};
-use levada_server::backup::{Cipher, FileSummary, FrameEncoder, MANIFEST_FILE, Source};
+use levada_server::backup::Source;
 use object_store::aws::AmazonS3Builder;
-use object_store::buffered::BufWriter;
 use object_store::path::Path;
 use object_store::{ObjectStore, ObjectStoreExt as _};
-use tokio::io::AsyncWriteExt as _;
 use tokio::runtime::Handle;
 
 use crate::connection::ProfileArgs;
 use crate::error::Error;
 
-/// Bytes of one part of a multipart upload. A shorter file is uploaded by one request.
-const PART_BYTES: usize = 32 * 1024 * 1024;
-/// The most parts of one file in S3: 312 GiB for a partition.
-const PARTS_MAX: u64 = 10_000;
-/// Parts that are uploaded concurrently, besides the one being filled.
-const CONCURRENT_PARTS: usize = 2;
 /// Bytes that a restore reads per request.
 const READ_BYTES: u64 = 8 * 1024 * 1024;
 /// Timeout of one attempt of a request, including its body.
@@ -52,8 +40,6 @@ const CAUSE_CHARS_MAX: usize = 200;
 pub(crate) struct Bucket {
     store: Arc<dyn ObjectStore>,
     prefix: Path,
-    /// A component of this backup's file names, which distinguishes them from other backups' files.
-    tag: u32,
     /// Runs the requests of blocking callers.
     runtime: Handle,
     location: Location,
@@ -65,13 +51,6 @@ struct Location {
     bucket: String,
     prefix: String,
     endpoint: String,
-}
-
-/// A partition's file that is being uploaded.
-pub(crate) struct Upload {
-    framer: FrameEncoder,
-    writer: BufWriter,
-    location: Location,
 }
 
 impl Bucket {
@@ -130,7 +109,6 @@ impl Bucket {
                 endpoint: endpoint.unwrap_or_else(|| "AWS".to_owned()),
             },
             prefix,
-            tag: rand::random(),
             runtime: Handle::current(),
         })
     }
@@ -150,56 +128,35 @@ impl Bucket {
         }
     }
 
-    /// Begins the upload of a partition's file, which replaces an earlier one. The first request is sent with the first
-    /// part.
-    pub(crate) fn upload(
-        &self,
-        partition: u32,
-        applied_index: u64,
-        cipher: Option<Arc<Cipher>>,
-    ) -> Upload {
-        let file = format!("partition-{partition}.{:08x}.backup", self.tag);
-        let key = self.key(&file);
-        Upload {
-            framer: FrameEncoder::new(file, partition, applied_index, cipher),
-            writer: BufWriter::with_capacity(self.store.clone(), key, PART_BYTES)
-                .with_max_concurrency(CONCURRENT_PARTS),
-            location: self.location.clone(),
-        }
-    }
-
-    /// Writes a small file of a full backup.
-    pub(crate) async fn put_file(&self, name: &str, text: Vec<u8>) -> Result<(), Error> {
-        let put = self.store.put(&self.key(name), text.into()).await;
-        put.map(|_| ()).map_err(|e| self.location.failed(&e))
-    }
-
-    /// The next path components under the prefix, each with the components that follow it.
+    /// The next path components under the prefix, each with the names of the objects under it.
     pub(crate) async fn folders(&self) -> Result<BTreeMap<String, BTreeSet<String>>, Error> {
         let mut found = BTreeMap::<_, BTreeSet<_>>::new();
-        let mut listed = self.store.list(Some(&self.prefix));
-        while let Some(object) = listed.next().await {
-            let location = object.map_err(|e| self.location.failed(&e))?.location;
-            let mut parts = location.prefix_match(&self.prefix).into_iter().flatten();
-            if let (Some(name), Some(file)) = (parts.next(), parts.next()) {
-                let files = found.entry(name.as_ref().to_owned()).or_default();
-                files.insert(file.as_ref().to_owned());
+        for key in self.keys().await? {
+            let key = Path::from_iter(key.prefix_match(&self.prefix).into_iter().flatten());
+            if let Some((folder, name)) = key.as_ref().split_once('/') {
+                found
+                    .entry(folder.to_owned())
+                    .or_default()
+                    .insert(name.to_owned());
             }
         }
         Ok(found)
     }
 
-    /// Deletes a backup, starting with its manifest.
-    pub(crate) async fn delete(&self, name: &str) -> Result<(), Error> {
-        let prefix = self.key(name);
-        let manifest = prefix.clone().join(MANIFEST_FILE);
+    /// Deletes all objects in a folder, starting with those that are named in `first`.
+    pub(crate) async fn delete(&self, folder: &str, first: &[&str]) -> Result<(), Error> {
         let failed = |e: object_store::Error| self.location.failed(&e);
         let mut keys = Vec::new();
-        let mut listed = self.store.list(Some(&prefix));
+        let mut listed = self.store.list(Some(&self.key(folder)));
         while let Some(object) = listed.next().await {
             keys.push(object.map_err(failed)?.location);
         }
-        keys.sort_by_key(|key| *key != manifest);
+        let first = Vec::from_iter(
+            first
+                .iter()
+                .map(|name| self.key(&format!("{folder}/{name}"))),
+        );
+        keys.sort_by_key(|key| !first.contains(key));
         for key in &keys {
             self.store.delete(key).await.map_err(failed)?;
         }
@@ -231,44 +188,6 @@ impl Bucket {
     fn key(&self, file: &str) -> Path {
         let parts = file.split('/').filter(|part| !part.is_empty());
         parts.fold(self.prefix.clone(), |key, part| key.join(part))
-    }
-}
-
-impl Upload {
-    /// Appends a chunk of a partition as the node sent it.
-    pub(crate) async fn add(&mut self, part: Vec<u8>) -> Result<(), Error> {
-        let (header, part) = self.framer.frame(part.into())?;
-        let bytes = self.framer.summary().bytes;
-        if bytes > PARTS_MAX * PART_BYTES as u64 {
-            return Err(Error::Message(format!(
-                "a partition exceeds the {} GiB limit for one backup object; back up to a \
-                 directory instead",
-                (PARTS_MAX * PART_BYTES as u64) >> 30
-            )));
-        }
-        for piece in [Bytes::copy_from_slice(&header), part] {
-            let put = self.writer.put(piece).await;
-            put.map_err(|e| self.location.failed(&e))?;
-        }
-        Ok(())
-    }
-
-    /// What has been added so far.
-    pub(crate) fn summary(&self) -> &FileSummary {
-        self.framer.summary()
-    }
-
-    /// Completes the upload, which makes the file visible.
-    pub(crate) async fn finish(mut self) -> Result<FileSummary, Error> {
-        let done = self.writer.shutdown().await;
-        done.map_err(|e| self.location.failed(&e))?;
-        Ok(self.framer.summary().clone())
-    }
-
-    /// Aborts the upload, and deletes its parts.
-    pub(crate) async fn abandon(mut self) {
-        // If that fails, the bucket's lifecycle rule for incomplete uploads deletes them.
-        let _ = self.writer.abort().await;
     }
 }
 
@@ -388,7 +307,7 @@ impl Location {
             ),
             Some("AccessDenied" | "AllAccessDisabled") => format!(
                 "access to bucket {bucket} was denied (AccessDenied); a backup needs \
-                 s3:ListBucket, s3:PutObject and s3:AbortMultipartUpload, a restore needs \
+                 s3:ListBucket and s3:PutObject, a restore needs \
                  s3:ListBucket and s3:GetObject, --keep needs s3:DeleteObject, and an \
                  incremental backup needs all of these"
             ),
@@ -504,7 +423,8 @@ mod tests {
         )
         .unwrap();
         bucket
-            .put_file(MANIFEST_FILE, b"{}".to_vec())
+            .store
+            .put(&bucket.key("object"), "{}".into())
             .await
             .unwrap();
         let requests = served.await.unwrap();

@@ -1,13 +1,15 @@
-//! Takes full backups with the requests of `levada backup`, and stores them in memory.
+//! Takes full backups with the writer of `levada backup`, and stores them in memory.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
-use levada_cluster::backup::{FileSummary, FrameEncoder};
-use levada_types::PartitionId;
+use bytes::Bytes;
+use levada_cluster::backup::BackupError;
+use serde_json::Value;
 
+use super::writer::{MemoryStore, Step, WriterThread};
 use crate::net::MachineId;
 use crate::random::Random;
 use crate::services::destinations::{Destinations, Ledgers};
@@ -19,8 +21,7 @@ const INTERVAL_MS: RangeInclusive<u64> = 500..=4_000;
 const WRITE_MS: RangeInclusive<u64> = 1..=800;
 
 pub(super) struct Backup {
-    /// In partition order.
-    pub(super) files: Vec<(FileSummary, Vec<u8>)>,
+    pub(super) store: MemoryStore,
     /// The messages that were acknowledged before the backup started, and not consumed before it ended.
     pub(super) messages: BTreeSet<u64>,
     /// The equivalent of `messages` for the records of the services workload.
@@ -30,7 +31,6 @@ pub(super) struct Backup {
 pub(super) struct Client {
     pub(super) shared: Arc<Shared>,
     pub(super) destinations: Option<Destinations>,
-    pub(super) partitions: u32,
     pub(super) uses_cut: bool,
 }
 
@@ -57,24 +57,32 @@ impl Client {
         let machine = random.index(access.machines());
         let acknowledged = history.lock().acknowledged.clone();
         let before = self.destinations.as_ref().map(Destinations::ledgers);
-        let take_cut = async || {
-            let request = access.operate(
-                machine,
-                |operator| async move { operator.backup_cut().await },
-            );
-            request.await?.ok()
-        };
-        let (mut files, mut cut) = (Vec::new(), take_cut().await?);
-        for partition in (0..=self.partitions).rev() {
-            if !self.uses_cut {
-                cut = take_cut().await?;
+        let (writer, mut separate_run) = (WriterThread::start(), None);
+        let store = loop {
+            let (is_start, mut request) = match writer.next_step() {
+                Step::Call { operation, request } => (operation == "backup/start", request),
+                Step::Finished(store) => break store?,
+            };
+            if request["step"].get("open").is_some() {
+                tokio::time::sleep(Duration::from_millis(random.within(WRITE_MS))).await;
+                if !self.uses_cut {
+                    let started = self.call(machine, None).await?;
+                    separate_run = serde_json::from_slice::<Value>(&started)
+                        .ok()
+                        .map(|mut started| started["run"].take());
+                }
             }
-            files.insert(0, self.fetch(machine, partition, cut).await?);
-            tokio::time::sleep(Duration::from_millis(random.within(WRITE_MS))).await;
-        }
+            if let Some(run) = &separate_run {
+                request["run"] = run.clone();
+            }
+            let response = self.call(machine, (!is_start).then_some(request)).await;
+            writer.respond(
+                response.ok_or_else(|| BackupError::Failed("the request failed".to_owned())),
+            );
+        };
         let after = self.destinations.as_ref().map(Destinations::ledgers);
         Some(Backup {
-            files,
+            store,
             messages: &acknowledged - &history.lock().consumed,
             ledgers: after
                 .zip(before)
@@ -82,46 +90,22 @@ impl Client {
         })
     }
 
-    async fn fetch(
-        &self,
-        machine: MachineId,
-        partition: u32,
-        cut: u64,
-    ) -> Option<(FileSummary, Vec<u8>)> {
-        let request = self
+    /// Sends `backup/fetch` with this body, or else `backup/start`.
+    async fn call(&self, machine: MachineId, fetch: Option<Value>) -> Option<Bytes> {
+        let response = self
             .shared
             .access
             .operate(machine, move |operator| async move {
-                let opened = operator
-                    .backup_open(PartitionId(partition), cut)
-                    .await
-                    .ok()?;
-                let mut framer =
-                    FrameEncoder::new(partition.to_string(), partition, opened.applied_index, None);
-                let mut file = Vec::new();
-                loop {
-                    let (rows, blocks) = (framer.summary().rows, framer.summary().blocks);
-                    if (rows, blocks) == (opened.rows, opened.blocks) {
-                        operator.backup_close(opened.session).await;
-                        let summary = framer.summary().clone();
-                        return Some((
-                            FileSummary {
-                                cut: Some(cut),
-                                ..summary
-                            },
-                            file,
-                        ));
-                    }
-                    let chunk = operator
-                        .backup_read(opened.session, rows, blocks)
-                        .await
-                        .ok()?;
-                    let (header, body) =
-                        framer.frame(chunk.0).expect("the node sends valid chunks");
-                    file.extend_from_slice(&header);
-                    file.extend_from_slice(&body);
-                }
+                let Some(fetch) = fetch else {
+                    return Some(
+                        serde_json::to_vec(&operator.backup_start().await.ok()?)
+                            .ok()?
+                            .into(),
+                    );
+                };
+                let fetch = serde_json::from_value(fetch).expect("the writer sends valid requests");
+                operator.backup_fetch(fetch).await.ok()
             });
-        request.await?
+        response.await?
     }
 }

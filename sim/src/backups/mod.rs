@@ -3,6 +3,7 @@
 mod client;
 mod relay;
 mod restore;
+mod writer;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -53,7 +54,6 @@ pub(crate) fn start(world: &World, uses_cut: bool) {
     let client = client::Client {
         shared: world.shared.clone(),
         destinations: world.destinations.clone(),
-        partitions: world.partitions,
         uses_cut,
     };
     world.clients.spawn(async move {

@@ -4,11 +4,11 @@ use std::io;
 use std::sync::Arc;
 
 use levada_broker::Queue;
-use levada_cluster::backup::{Manifest, RestoreTarget, restore};
+use levada_cluster::backup::RestoreTarget;
+use levada_cluster::backup::incremental::restore;
 
 use super::client::Backup;
 use super::relay;
-use crate::machine::true_time;
 use crate::net::{MachineId, address};
 use crate::services::scenario::Scenario;
 use crate::trace::event;
@@ -73,14 +73,6 @@ pub(crate) fn verify(world: &mut World, scenario: Option<&Arc<Scenario>>) -> Res
 fn start_restored_node(world: &mut World, backup: &Backup) -> io::Result<()> {
     let machine = &mut world.machines[MACHINE];
     (machine.tls, machine.tier) = (None, None);
-    let source = machine.dir.with_file_name("backup");
-    std::fs::create_dir(&source)?;
-    let mut manifest = Manifest::new(String::new(), true_time().as_millis(), None);
-    for (summary, contents) in &backup.files {
-        std::fs::write(source.join(&summary.file), contents)?;
-        manifest.partitions.push(summary.clone());
-    }
-    manifest.write(&source).map_err(io::Error::other)?;
     let target = RestoreTarget {
         dir: &machine.dir,
         peers_address: &address(MACHINE).to_string(),
@@ -89,7 +81,7 @@ fn start_restored_node(world: &mut World, backup: &Backup) -> io::Result<()> {
         tier: None,
         progress: &|_| {},
     };
-    restore(&source, &target).map_err(io::Error::other)?;
+    restore(&backup.store, None, &target).map_err(io::Error::other)?;
     world.members.insert(MACHINE);
     world.start(MACHINE)
 }

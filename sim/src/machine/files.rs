@@ -133,7 +133,7 @@ impl Machine {
     pub(crate) fn scrub(&self) -> Option<NodeScrub> {
         let (runtime, slot) = self.process_handle()?;
         let _clock = runtime.enter();
-        Some(slot.node()?.broker().scrub(None))
+        Some(slot.node()?.maintenance().scrub(None))
     }
 
     fn flip_bit_of(&self, mut files: Vec<(PathBuf, u64)>, random: &mut Random) -> io::Result<()> {

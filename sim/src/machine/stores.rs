@@ -1,15 +1,16 @@
 //! Opens a machine's stores on its simulated disk.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
 use levada_node::{StartError, StorePaths, Stores};
 use levada_storage::fault::FaultDisk;
 use levada_storage::{
-    BlockOptions, BlockStore, CheckpointStore, FatalHook, LogOptions, LogStore, WorkMode,
+    BlockOptions, BlockStore, CheckpointOptions, CheckpointStore, FatalHook, LogOptions, LogStore,
+    WorkMode,
 };
 
-use super::{BULK_LOG_FILE_BYTES, lock};
+use super::BULK_LOG_FILE_BYTES;
 
 const LOG_PURGE_BYTES: u64 = 1 << 20;
 const LOG_CACHE_BYTES: usize = 64 << 10;
@@ -23,12 +24,12 @@ pub(super) fn open_stores(
     paths: &StorePaths,
     log_file_bytes: u64,
     disk: &Arc<FaultDisk>,
-    checkpoints: &Mutex<Option<Arc<CheckpointStore>>>,
+    omits_changed_page: bool,
     ended: &Arc<AtomicBool>,
 ) -> Result<Stores, StartError> {
     let damaged = |error: &dyn std::fmt::Display| StartError::Damaged(error.to_string());
     // A directory that was set aside or emptied has no checkpoints yet.
-    let fresh = !paths.checkpoints.join("db").exists();
+    let fresh = !paths.checkpoints.join("pages").exists();
     if fresh {
         disk.untrack_files();
     }
@@ -63,19 +64,16 @@ pub(super) fn open_stores(
         cipher: paths.cipher.clone(),
     };
     let blocks = BlockStore::open(&paths.blocks, blocks).map_err(|e| damaged(&e))?;
-    let mut cached = lock(checkpoints);
-    let checkpoints = match &*cached {
-        Some(open) if !fresh => open.clone(),
-        _ => {
-            *cached = None;
-            let opened = CheckpointStore::open(&paths.checkpoints).map_err(|e| damaged(&e))?;
-            let encrypted = opened.with_cipher(paths.cipher.clone());
-            cached.insert(Arc::new(encrypted)).clone()
-        }
+    let checkpoints = CheckpointOptions {
+        disk: disk.clone(),
+        cipher: paths.cipher.clone(),
+        omits_changed_page,
     };
+    let checkpoints =
+        CheckpointStore::open(&paths.checkpoints, checkpoints).map_err(|e| damaged(&e))?;
     Ok(Stores {
         log: Arc::new(log),
         blocks: Arc::new(blocks),
-        checkpoints,
+        checkpoints: Arc::new(checkpoints),
     })
 }

@@ -9,7 +9,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 
 use levada_admin_model::scrub::Condition;
-use levada_broker::ScrubSchedule;
+use levada_node::ScrubSchedule;
 
 pub(crate) use self::cold_stream::NAME as COLD_STREAM;
 use crate::machine::{Crash, Machine};

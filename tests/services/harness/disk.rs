@@ -9,7 +9,8 @@ use levada_node::{Environment, StorePaths, Stores};
 use levada_sns::deliver::NodeSigner;
 use levada_storage::fault::FaultDisk;
 use levada_storage::{
-    BlockOptions, BlockStore, CheckpointStore, LogOptions, LogStore, Space, WorkMode,
+    BlockOptions, BlockStore, CheckpointOptions, CheckpointStore, LogOptions, LogStore, Space,
+    WorkMode,
 };
 
 const CAPACITY_BYTES: u64 = 64 << 30;
@@ -55,7 +56,9 @@ impl Disk {
         let stores = Stores {
             log: Arc::new(LogStore::open(&paths.log, log).unwrap()),
             blocks: Arc::new(BlockStore::open(&paths.blocks, blocks).unwrap()),
-            checkpoints: Arc::new(CheckpointStore::open(&paths.checkpoints).unwrap()),
+            checkpoints: Arc::new(
+                CheckpointStore::open(&paths.checkpoints, CheckpointOptions::default()).unwrap(),
+            ),
         };
         self.0
             .get_or_init(|| (stores.log.clone(), stores.blocks.clone()));

@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use clap::Args;
 use levada_server::backup::incremental::{self, BackupListEntry, is_backup_set};
-use levada_server::backup::{MANIFEST_FILE, Manifest, RestoreSummary, RestoreTarget, restore};
+use levada_server::backup::legacy::{self, MANIFEST_FILE, Manifest};
+use levada_server::backup::{RestoreSummary, RestoreTarget};
 use levada_server::config::Config;
 use serde_json::json;
 use tokio::task::block_in_place;
@@ -73,11 +74,11 @@ pub(crate) struct RestoreOptions {
 
 /// The contents of a location.
 enum Layout {
-    /// One full backup, which may be unfinished.
-    Single,
+    /// One full backup of a release up to 0.4.0, or nothing.
+    Legacy,
     /// The names of the finished backups that `--keep` wrote, oldest first. Never empty.
     Timestamped(Vec<String>),
-    /// An incremental backup set.
+    /// A backup set, which may be one full backup.
     Set,
 }
 
@@ -85,7 +86,7 @@ enum Layout {
 pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error> {
     let location = options.place.or(options.from).unwrap_or_default();
     let mut from = BackupLocation::new(&location, &options.aws).await?;
-    let layout = layout(&from).await?;
+    let mut layout = layout_of(&from).await?;
     let Some(data) = options.data else {
         return print_list(&list(&from, layout, &options.aws).await?, options.json);
     };
@@ -96,14 +97,18 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
             location.display()
         ))
     };
+    let mut folder = None;
     if let Layout::Timestamped(names) = &layout {
-        let name = id.or_else(|| names.last().cloned()).unwrap_or_default();
+        let name = id
+            .take()
+            .or_else(|| names.last().cloned())
+            .unwrap_or_default();
         if !names.contains(&name) {
             return Err(unknown(&name));
         }
         from = BackupLocation::new(&location.join(&name), &options.aws).await?;
-        id = Some(name);
-    } else if let (Layout::Single, Some(id)) = (&layout, &id) {
+        (layout, folder) = (layout_of(&from).await?, Some(name));
+    } else if let (Layout::Legacy, Some(id)) = (&layout, &id) {
         return Err(unknown(id));
     }
     let config = tiering_config()?;
@@ -126,8 +131,8 @@ pub(crate) async fn restore_backup(options: RestoreOptions) -> Result<(), Error>
     };
     let (id, restored) = block_in_place(|| match layout {
         Layout::Set => incremental::restore(from.store(), id.as_deref(), &target)
-            .map(|(id, restored)| (Some(id.to_string()), restored)),
-        _ => restore(from.store(), &target).map(|restored| (id, restored)),
+            .map(|(id, restored)| (folder.or(Some(id.to_string())), restored)),
+        _ => legacy::restore(from.store(), &target).map(|restored| (folder, restored)),
     })?;
     if options.json {
         let document = json!({
@@ -188,9 +193,9 @@ fn tiering_config() -> Result<Config, Error> {
     config.map_err(|error| Error::Message(error.to_string()))
 }
 
-async fn layout(place: &BackupLocation) -> Result<Layout, Error> {
+async fn layout_of(place: &BackupLocation) -> Result<Layout, Error> {
     match block_in_place(|| place.store().open(MANIFEST_FILE)) {
-        Ok(_) => return Ok(Layout::Single),
+        Ok(_) => return Ok(Layout::Legacy),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
         Err(error) => return Err(Error::Message(format!("{place}: {error}"))),
     }
@@ -199,13 +204,13 @@ async fn layout(place: &BackupLocation) -> Result<Layout, Error> {
     }
     let mut backups = match place.backups().await {
         Err(Error::Io(error)) if error.kind() == std::io::ErrorKind::NotFound => {
-            return Ok(Layout::Single);
+            return Ok(Layout::Legacy);
         }
         other => other?,
     };
     backups.retain(|name, status| *status != BackupStatus::Unfinished && is_timestamp_name(name));
     Ok(match backups.is_empty() {
-        true => Layout::Single,
+        true => Layout::Legacy,
         false => Layout::Timestamped(backups.into_keys().collect()),
     })
 }
@@ -215,32 +220,39 @@ async fn list(
     layout: Layout,
     aws: &ProfileArgs,
 ) -> Result<Vec<BackupListEntry>, Error> {
-    let describe = |place: &BackupLocation, id: &str| {
-        block_in_place(|| Manifest::read(place.store())).map(|manifest| BackupListEntry {
-            id: id.to_owned(),
-            started_ms: Some(manifest.started_ms),
-            bytes: Some(manifest.partitions.iter().map(|file| file.bytes).sum()),
-            gaps: manifest.gaps(),
-            error: None,
-        })
-    };
-    let names = match layout {
-        Layout::Single => return Ok(vec![describe(place, "-")?]),
-        Layout::Set => return Ok(block_in_place(|| incremental::list(place.store()))?),
-        Layout::Timestamped(names) => names,
+    let Layout::Timestamped(names) = layout else {
+        return list_one(place, &layout);
     };
     let mut backups = Vec::new();
     for id in names {
         let place = BackupLocation::new(&place.store().location().join(&id), aws).await?;
-        backups.push(
-            describe(&place, &id).unwrap_or_else(|error| BackupListEntry {
-                id,
+        let listed = layout_of(&place)
+            .await
+            .and_then(|layout| list_one(&place, &layout));
+        let entry = match listed {
+            Ok(mut entries) => entries.pop(),
+            Err(error) => Some(BackupListEntry {
                 error: Some(error.to_string()),
                 ..BackupListEntry::default()
             }),
-        );
+        };
+        backups.extend(entry.map(|entry| BackupListEntry { id, ..entry }));
     }
     Ok(backups)
+}
+
+fn list_one(place: &BackupLocation, layout: &Layout) -> Result<Vec<BackupListEntry>, Error> {
+    if matches!(layout, Layout::Set) {
+        return Ok(block_in_place(|| incremental::list(place.store()))?);
+    }
+    let manifest = block_in_place(|| Manifest::read(place.store()))?;
+    Ok(vec![BackupListEntry {
+        id: "-".to_owned(),
+        started_ms: Some(manifest.started_ms),
+        bytes: Some(manifest.partitions.iter().map(|file| file.bytes).sum()),
+        gaps: manifest.gaps(),
+        error: None,
+    }])
 }
 
 fn print_list(backups: &[BackupListEntry], as_json: bool) -> Result<(), Error> {

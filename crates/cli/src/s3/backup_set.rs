@@ -1,4 +1,4 @@
-//! A bucket prefix as the store of an incremental backup set.
+//! A bucket prefix as the store of a backup set.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -31,13 +31,15 @@ impl Store for Bucket {
         self.wait(self.store.get_range(&self.key(name), range))
     }
 
-    fn create(&self, name: &str, bytes: Bytes) -> io::Result<()> {
+    fn write(&self, name: &str, bytes: Bytes, may_replace: bool) -> io::Result<()> {
         let key = self.key(name);
-        self.wait(
-            self.store
-                .put_opts(&key, bytes.into(), PutMode::Create.into()),
-        )
-        .map(drop)
+        let mode = if may_replace {
+            PutMode::Overwrite
+        } else {
+            PutMode::Create
+        };
+        self.wait(self.store.put_opts(&key, bytes.into(), mode.into()))
+            .map(drop)
     }
 
     fn delete_object(&self, name: &str) -> io::Result<()> {

@@ -9,7 +9,7 @@ use levada_types::{PartitionId, ResourceId};
 
 use crate::resources::dropped_records;
 use crate::state::State;
-use crate::{peers, queues, resources, scrub, streams, tables, tiering};
+use crate::{peers, queues, resources, streams, tables, tiering};
 
 impl State {
     /// The request handlers, tasks and watcher that the router runs for the broker.
@@ -19,7 +19,6 @@ impl State {
         streams::register_hooks(&mut hooks, self);
         tables::register_hooks(&mut hooks, self);
         tiering::register_hooks(&mut hooks, self);
-        scrub::register_hooks(&mut hooks, self);
         peers::register_hooks(&mut hooks, self);
         resources::register_hooks(&mut hooks, self);
         hooks.watchers.push(self.clone());

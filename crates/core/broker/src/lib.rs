@@ -16,7 +16,7 @@
 //! | resources | `tables`, `queues`, `streams`, `topics` | the operations on each kind of resource |
 //! | | `internal_tables` | key-value storage for services |
 //! | | `resources` | operations on several kinds: listing, usage, policies, scale-out |
-//! | maintenance | `scrub`, `tiering` | background verification; uploads to the object store |
+//! | | `tiering` | uploads to the object store, and the verification of its objects |
 //! | wiring | `hooks` | registers the request handlers and background tasks with the router |
 
 mod broker;
@@ -27,7 +27,6 @@ mod model;
 mod peers;
 mod queues;
 mod resources;
-mod scrub;
 mod state;
 mod streams;
 mod tables;
@@ -58,7 +57,6 @@ pub use resources::PolicyEdit;
 pub use resources::dropped_records::{
     EVENT_RETRIES_REGION, PENDING_EVENTS_SUFFIX, RULE_ARN_ATTRIBUTE, UNDELIVERED_EVENTS_SUFFIX,
 };
-pub use scrub::{ScrubOptions, ScrubSchedule, scrub_disk};
 pub use state::metadata_quota::QuotaMode;
 pub use state::metric_samples::{DestinationKind, SampleKind, SampleSource, Samples};
 pub use state::peer_handlers::{

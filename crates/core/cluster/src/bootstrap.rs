@@ -70,6 +70,20 @@ impl Bootstrap {
         self.node
     }
 
+    /// Whether version 0.4.0 must still be able to open the data directory.
+    pub fn allows_rollback(&self) -> bool {
+        self.dir().allows_rollback()
+    }
+
+    /// Makes earlier versions reject the data directory. Blocks the thread.
+    pub fn end_rollback(&self) -> Result<(), String> {
+        let mut dir = self.dir();
+        match dir.allows_rollback() {
+            true => dir.end_rollback().map_err(|error| error.to_string()),
+            false => Ok(()),
+        }
+    }
+
     fn dir(&self) -> std::sync::MutexGuard<'_, DataDir> {
         self.dir.lock().unwrap_or_else(|e| e.into_inner())
     }

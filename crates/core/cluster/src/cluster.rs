@@ -13,7 +13,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::backup::{self, CutRegistry, Sessions, incremental};
+use crate::backup::{self, CutRegistry, incremental};
 use crate::health::{Health, RepairStatus};
 use crate::{leader_transfer, local_replicas, membership, rejoin, removal, report};
 
@@ -64,11 +64,9 @@ pub struct State {
     pub(crate) removed: watch::Sender<Option<u64>>,
     /// Cancelled once this node has been removed from the cluster, and has recorded that on disk.
     pub(crate) removal_stored: CancellationToken,
-    /// The open sessions of full backups, one for each partition that is being read.
-    pub(crate) backups: Sessions,
-    /// The consistent cuts of full and incremental backups.
+    /// The consistent cuts of backups.
     pub(crate) cuts: CutRegistry,
-    /// Incremental backups that use this node.
+    /// The backups that use this node.
     pub(crate) backup_runs: incremental::BackupRuns,
     /// The node was started with its service workers paused.
     pub(crate) workers_paused: AtomicBool,
@@ -102,7 +100,6 @@ impl State {
             placement_changed: Notify::new(),
             removed: watch::Sender::new(None),
             removal_stored: CancellationToken::new(),
-            backups: Sessions::default(),
             cuts: CutRegistry::default(),
             backup_runs: incremental::BackupRuns::default(),
             workers_paused: AtomicBool::new(false),
@@ -143,9 +140,6 @@ impl State {
                 leader_transfer::handle_transfer_leader(&router, request).await
             },
         );
-        hooks.register_handler(method::BACKUP, self, |router, state, request| async move {
-            backup::handle_request(&Cluster { router, state }, request).await
-        });
         hooks.register_handler(
             method::INCREMENTAL_BACKUP,
             self,
@@ -225,6 +219,11 @@ impl Cluster {
     /// Records the result of this node's periodic readiness check, so that a lasting failure is logged and gossiped.
     pub fn record_readiness(&self, result: Result<(), String>) {
         self.state.health.local_health().record_readiness(result);
+    }
+
+    /// Whether a local replica lacks entries that a peer applied several seconds ago.
+    pub fn is_far_behind(&self) -> bool {
+        self.state.health.local_health().is_far_behind
     }
 
     /// The partitions whose local replica is behind and makes no progress.

@@ -8,12 +8,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use levada_engine::Partition;
-use levada_replica::block_id;
+use levada_replica::{block_id, load_checkpoint};
 use levada_router::FREE_SPACE_RESERVE_BYTES;
 use levada_storage::blocks::{self, BlockId, VerifiedBlocks};
 use levada_storage::offline::copy_dir;
 use levada_storage::{
-    CheckpointStore, Cipher, DataDir, LogOptions, LogStore, MasterKeys, NodeFile, Space, private,
+    CheckpointOptions, CheckpointStore, Cipher, DataDir, LogOptions, LogStore, MasterKeys,
+    NodeFile, Space, private,
 };
 use levada_types::{NodeId, PartitionId};
 
@@ -282,7 +283,8 @@ fn check_stores(
 ) -> Result<Vec<Finding>, Box<dyn std::error::Error>> {
     let [log, _, checkpoints] = DataDir::store_dirs(copies);
     let log = LogStore::open(&log, LogOptions::with_cipher(cipher.clone()))?;
-    let checkpoints = CheckpointStore::open(&checkpoints)?.with_cipher(cipher.clone());
+    let checkpoints =
+        CheckpointStore::open(&checkpoints, CheckpointOptions::with_cipher(cipher.clone()))?;
     let loss = missing_checkpoints(checkpoint_dir, &log)?;
     if let Some(loss) = loss.or(missing_blocks(block_dir, &log, &checkpoints)?) {
         return Err(loss.into());
@@ -309,17 +311,15 @@ fn check_checkpoints(
     let mut findings = Vec::new();
     let (mut saved, mut referenced) = (0, BTreeSet::new());
     for partition in stored_partitions(log) {
-        match checkpoints.load_for_log(partition, log.floor(partition)) {
+        match load_checkpoint(checkpoints, log, partition) {
+            Ok(Some(checkpoint)) => {
+                saved += 1;
+                referenced.extend(block_ids(partition, &checkpoint.state));
+            }
+            Ok(None) if checkpoints.partitions().contains(&partition) => findings.push(Finding::warning(format!(
+                "the checkpoint of {partition} is damaged; the next start rebuilds it from the Raft log. Check the disk"
+            ))),
             Ok(None) => {}
-            Ok(Some(checkpoint)) => match Partition::restore(partition, checkpoint.rows) {
-                Ok(state) => {
-                    saved += 1;
-                    referenced.extend(block_ids(partition, &state));
-                }
-                Err(error) => findings.push(Finding::problem(format!(
-                    "the checkpoint of {partition} cannot be read: {error}; {RECOVERY_ADVICE}"
-                ))),
-            },
             Err(error) => findings.push(Finding::problem(error.to_string())),
         }
     }
@@ -329,7 +329,7 @@ fn check_checkpoints(
         .filter(|(id, _)| referenced.contains(id));
     for (_, what) in damaged {
         findings.push(Finding::problem(format!(
-            "{what}; a cluster repairs the block from another replica when it is read; restore a single node from a backup"
+            "{what}; a cluster repairs the block from another replica when it is read or scrubbed; restore a single node from a backup"
         )));
     }
     let is_damaged = |id: &BlockId| blocks.damaged.iter().any(|(damaged, _)| damaged == id);
@@ -339,7 +339,7 @@ fn check_checkpoints(
     let lost = lost.count();
     if lost > 0 {
         findings.push(Finding::problem(format!(
-            "{lost} data blocks referenced by checkpoints are missing; {RECOVERY_ADVICE}"
+            "{lost} data blocks referenced by checkpoints are missing; a cluster member repairs them from other replicas when it starts; restore a single node from a backup"
         )));
     }
     findings.push(Finding::ok(format!(
@@ -349,8 +349,6 @@ fn check_checkpoints(
     )));
     findings
 }
-
-const RECOVERY_ADVICE: &str = "in a cluster, move the data directory aside and restart with an empty one; restore a single node from a backup";
 
 fn block_ids(partition: PartitionId, state: &Partition) -> Vec<BlockId> {
     let blocks = state.blocks().into_iter();

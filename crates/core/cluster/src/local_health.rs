@@ -11,6 +11,8 @@ use tokio::time::Instant;
 
 /// A replica is stuck if it is behind another one and applies nothing for this long.
 const REPLICA_STUCK_AFTER: Duration = Duration::from_secs(10);
+/// A replica is far behind if it has not applied what another one had applied this long ago.
+const REPLICA_LAG_MAX: Duration = Duration::from_secs(5);
 /// A failing readiness check is reported to the other members after this time, which is longer than an election takes.
 const REPORT_UNREADY_AFTER: Duration = Duration::from_secs(5);
 /// A failing readiness check is logged after this time, and then at this interval.
@@ -24,6 +26,10 @@ pub(crate) struct LocalHealth {
     /// The replicas that lag behind a peer's, each with its applied index and the time at which that index last
     /// changed.
     lagging_replicas: BTreeMap<PartitionId, (u64, Instant)>,
+    /// The replicas that lag behind a peer's, each with an index that it has yet to reach, and when the peer had it.
+    targets: BTreeMap<PartitionId, (u64, Instant)>,
+    /// Whether a replica was far behind at the last health probe.
+    pub(crate) is_far_behind: bool,
     /// The applied index of each local replica at the last health probe, by partition.
     pub(crate) applied: BTreeMap<u32, u64>,
     unready: Option<ReadinessFailure>,
@@ -58,14 +64,29 @@ impl LocalHealth {
             .map(|(id, index)| (id.0, *index))
             .collect();
         let before = std::mem::take(&mut self.lagging_replicas);
+        let targets = std::mem::take(&mut self.targets);
         for (partition, applied) in local_indexes {
-            let mut others = responses.values().map(|g| g.applied.get(&partition.0));
-            if others.any(|other| other > Some(&applied)) {
+            let newest = responses
+                .values()
+                .filter_map(|g| g.applied.get(&partition.0))
+                .max();
+            if let Some(newest) = newest.filter(|newest| **newest > applied) {
+                let target = targets
+                    .get(&partition)
+                    .filter(|(index, _)| *index > applied);
+                self.targets.insert(
+                    partition,
+                    target.copied().unwrap_or((*newest, Instant::now())),
+                );
                 let unchanged = before.get(&partition).filter(|(at, _)| *at == applied);
                 let entry = unchanged.copied().unwrap_or((applied, Instant::now()));
                 self.lagging_replicas.insert(partition, entry);
             }
         }
+        self.is_far_behind = self
+            .targets
+            .values()
+            .any(|(_, since)| since.elapsed() >= REPLICA_LAG_MAX);
     }
 
     pub(crate) fn stuck_replicas(&self) -> Vec<PartitionId> {
@@ -138,5 +159,27 @@ mod tests {
         assert_eq!(health.stuck_replicas(), [PartitionId(3)]);
         health.record_probes(local_indexes([50, 11, 50]), &responses);
         assert!(health.stuck_replicas().is_empty());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn replica_is_far_behind_while_it_lacks_what_a_peer_had_long_ago() {
+        let mut health = LocalHealth::default();
+        for (local, peer, expected) in [
+            (10, 20, false),
+            (20, 30, false),
+            (25, 40, true),
+            (30, 50, false),
+        ] {
+            let peer = proto::HealthGossip {
+                applied: [(1, peer)].into(),
+                ..proto::HealthGossip::default()
+            };
+            health.record_probes(
+                [(PartitionId(1), local)].into(),
+                &[(NodeId(2), peer)].into(),
+            );
+            assert_eq!(health.is_far_behind, expected, "at {local}");
+            tokio::time::advance(REPLICA_LAG_MAX).await;
+        }
     }
 }

@@ -12,7 +12,7 @@ use levada_storage::log::MISSING_FILES_ADVICE;
 use levada_storage::{CheckpointStore, LogStore};
 use levada_types::PartitionId;
 
-/// Describes the loss if `dir` has no checkpoint database, although the log has purged entries.
+/// Describes the loss if `dir` has no checkpoints, although the log has purged entries.
 pub fn missing_checkpoints(dir: &Path, log: &LogStore) -> io::Result<Option<String>> {
     let is_purged = stored_partitions(log).iter().any(|id| log.floor(*id) > 1);
     Ok((is_purged && !CheckpointStore::exists(dir)?).then(|| {

@@ -227,7 +227,7 @@ fn local_report(cluster: &Cluster) -> proto::ReportReply {
             .get()
             .map_or_else(BTreeMap::new, |read| read()),
         time_zones: state.time_zones.get().map(|read| read()),
-        notices: state.notices.get().map_or_else(Vec::new, |read| read()),
+        notices: local_notices(cluster),
         deployment: state
             .deployment
             .get()
@@ -237,6 +237,28 @@ fn local_report(cluster: &Cluster) -> proto::ReportReply {
         health: Some(state.health.gossip(router)),
         ..local_clock_report(router)
     }
+}
+
+fn local_notices(cluster: &Cluster) -> Vec<proto::Notice> {
+    let mut notices = cluster
+        .state
+        .notices
+        .get()
+        .map_or_else(Vec::new, |read| read());
+    let groups = cluster.router.local_groups();
+    let failures = Vec::from_iter(
+        groups
+            .iter()
+            .filter_map(|group| Some((group.id(), group.checkpoint_failure()?))),
+    );
+    notices.extend(failures.first().map(|(partition, error)| proto::Notice {
+        is_problem: true,
+        text: format!(
+            "the checkpoints of {} partitions are failing, so the Raft log keeps growing ({partition}: {error}). The node retries; check the disk and its free space",
+            failures.len()
+        ),
+    }));
+    notices
 }
 
 fn local_upgrade_report(cluster: &Cluster) -> proto::UpgradeReport {

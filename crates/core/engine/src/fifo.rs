@@ -23,8 +23,9 @@ mod rows;
 mod send;
 #[cfg(test)]
 mod tests;
+mod waiting;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use levada_types::{Timestamp, limits};
 
@@ -42,6 +43,7 @@ use crate::log::Log;
 use crate::proto::{
     DeleteResult, Hold, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, VisibilityResult,
 };
+use crate::snapshot::TrackedMap;
 use crate::transfer::hash_group;
 use crate::view::{Counts, MessageView};
 
@@ -86,10 +88,10 @@ pub(crate) struct FifoQueue {
     deduplication: Deduplication,
     fences: Fences,
     attempts: Attempts,
-    claims: BTreeMap<u64, ClaimState>,
+    claims: TrackedMap<u64, ClaimState>,
     /// (end of the claim, position) of each message in flight.
     timers: BTreeSet<(Timestamp, u64)>,
-    requeued: BTreeMap<u64, RequeuedMessage>,
+    requeued: TrackedMap<u64, RequeuedMessage>,
 }
 
 impl FifoQueue {
@@ -469,9 +471,9 @@ impl FifoQueue {
         self.groups = Groups::default();
         self.delay = Delay::default();
         self.attempts.clear();
-        self.claims.clear();
+        self.claims.all_mut().clear();
         self.timers.clear();
-        self.requeued.clear();
+        self.requeued.all_mut().clear();
         context.log.purge(context.effects);
     }
 

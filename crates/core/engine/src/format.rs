@@ -5,7 +5,9 @@
 //! its newest, and rejects snapshots of a later one.
 
 /// The newest format that this version supports.
-pub const FORMAT: u32 = 8;
+pub const FORMAT: u32 = 9;
+/// The first format that version 0.4.0 cannot read. It changes no command, and marks the end of the rollback window.
+pub const FORMAT_PAGES: u32 = 9;
 /// The oldest format in which a node serves requests: that of the previous release. Older data is migrated first, so only
 /// the engine, which replays old logs, knows the rules of earlier formats.
 pub const FORMAT_MIN: u32 = 8;
@@ -49,11 +51,6 @@ impl Format {
     /// Whether a short claim at the receive limit is extended until its delivery is confirmed (`hold.rs`), and retried
     /// receive attempts are counted (`fifo/resolve.rs`).
     pub(crate) fn has_claim_releases(self) -> bool {
-        self.0 >= 7
-    }
-
-    /// Whether a snapshot stores large items and messages in continuation rows.
-    pub(crate) fn has_continuation_rows(self) -> bool {
         self.0 >= 7
     }
 

@@ -5,7 +5,7 @@
 //!
 //! [`Partition::apply`] is the only entry point for commands. It returns one [`proto::Outcome`] per command, and
 //! reports follow-up work for the leader in [`Effects`]. [`Partition::snapshot`] and [`Partition::restore`] convert the
-//! whole state to and from rows. Payloads that no longer fit in memory are emitted as blocks, which the replica stores.
+//! whole state to and from rows, and [`Partition::take_changes`] returns those that have changed. Payloads that no longer fit in memory are emitted as blocks, which the replica stores.
 
 mod blobs;
 pub mod catalog;
@@ -46,10 +46,10 @@ pub use config::{
 };
 pub use effects::{BlockRef, Effects, SealedBlock};
 pub use encoded_command::EncodedCommand;
-pub use format::{FORMAT, FORMAT_MIN};
+pub use format::{FORMAT, FORMAT_MIN, FORMAT_PAGES};
 pub use log::Footprint;
 pub use partition::{Inconsistency, Partition};
-pub use snapshot::RestoreError;
+pub use snapshot::{RestoreError, to_packed_rows};
 pub use tier::{ObjectKey, TierUsage};
 pub use topic::fan_out::FanOut;
 pub use trace::{Arrival, ArrivalCause};

@@ -12,6 +12,7 @@
 mod append;
 mod footprint;
 mod recovery;
+mod rows;
 mod tiering;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -22,9 +23,10 @@ use levada_types::{ResourceId, Timestamp};
 use prost::Message;
 
 pub use self::footprint::Footprint;
+pub(crate) use self::rows::{SECTION_BLOCKS, SECTION_HEADER, SECTION_TAIL, SECTION_TIMES};
 use crate::effects::{BlockRef, Effects, SealedBlock};
 use crate::proto::Record;
-use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
+use crate::snapshot::{TrackedMap, UnchangedRange};
 use crate::view::{Location, LogSlice};
 
 /// Maximum bytes of in-memory records before they are moved to a block. It is large enough for a block to be a
@@ -38,12 +40,6 @@ const EXPIRY_INTERVAL_MS: u64 = 1_000;
 
 /// An upper bound on positions that no real log reaches. A snapshot row with a higher position is corrupt.
 const POSITION_MAX: u64 = 1 << 56;
-
-/// Key prefixes (sections) that identify the kinds of a log's snapshot rows.
-pub(crate) const SECTION_HEADER: u8 = 0x02;
-pub(crate) const SECTION_BLOCKS: u8 = 0x03;
-pub(crate) const SECTION_TIMES: u8 = 0x04;
-pub(crate) const SECTION_TAIL: u8 = 0x05;
 
 /// The second (since the epoch) that contains `at`.
 pub(crate) fn epoch_second(at: Timestamp) -> u64 {
@@ -79,16 +75,18 @@ pub(crate) struct Log {
     tail_first: u64,
     /// The encoded in-memory records at positions `tail_first..next`; `None` for a deleted record.
     tail: VecDeque<Option<Bytes>>,
+    unchanged_tail: UnchangedRange,
     /// Bytes of the live records in the tail.
     tail_bytes: usize,
     /// The bytes that compression has saved since the tail was last sealed. They count towards [`TAIL_BYTES_MAX`], so
     /// that a block spans as many records as it would uncompressed.
     tail_saved_bytes: u64,
     /// Sealed blocks with at least one live record, by first position.
-    blocks: BTreeMap<u64, BlockMeta>,
+    blocks: TrackedMap<u64, BlockMeta>,
     /// The time index: (first position, interval number) for each `interval_ms` with an append, both increasing.
     /// Leading entries are trimmed once all their positions are dead.
     time_index: VecDeque<(u64, u64)>,
+    unchanged_times: UnchangedRange,
     /// Reference counts of the live positions that outboxes refer to.
     pin_counts: BTreeMap<u64, u32>,
 }
@@ -107,10 +105,12 @@ impl Log {
             skipped: 0,
             tail_first: 1,
             tail: VecDeque::new(),
+            unchanged_tail: UnchangedRange::default(),
             tail_bytes: 0,
             tail_saved_bytes: 0,
-            blocks: BTreeMap::new(),
+            blocks: TrackedMap::default(),
             time_index: VecDeque::new(),
+            unchanged_times: UnchangedRange::default(),
             pin_counts: BTreeMap::new(),
         }
     }
@@ -205,6 +205,7 @@ impl Log {
         let slot = (position - self.tail_first) as usize;
         if let Some(record) = self.tail.get_mut(slot).and_then(Option::take) {
             self.tail_bytes -= record.len();
+            self.unchanged_tail.mark_changed(position);
         }
     }
 
@@ -443,120 +444,6 @@ impl Log {
     /// Every sealed block with a live record.
     pub(crate) fn blocks(&self) -> impl Iterator<Item = BlockRef> + '_ {
         self.blocks.keys().map(|first| self.block(*first))
-    }
-
-    pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
-        let mut header = Writer::default();
-        header.u64(self.next);
-        if self.skipped > 0 || self.tail_saved_bytes > 0 {
-            header.u64(self.skipped);
-        }
-        if self.tail_saved_bytes > 0 {
-            header.u64(self.tail_saved_bytes);
-        }
-        rows.put(SECTION_HEADER, 0, header.finish());
-        rows.put_all(SECTION_BLOCKS, &self.blocks, |w, (first, meta)| {
-            w.u64(*first);
-            w.u64(meta.last);
-            w.u64(u64::from(meta.live));
-        });
-        rows.put_all(SECTION_TIMES, &self.time_index, |w, (first, interval)| {
-            w.u64(*first);
-            w.u64(*interval);
-        });
-        for (position, record) in (self.tail_first..).zip(&self.tail) {
-            if let Some(record) = record {
-                rows.put_sliced(SECTION_TAIL, position, record.clone());
-            }
-        }
-    }
-
-    /// Restores one snapshot row. Rows arrive in key order. `suffix` is the row's index or position.
-    pub(crate) fn load(
-        &mut self,
-        section: u8,
-        suffix: u64,
-        value: &Bytes,
-    ) -> Result<(), RestoreError> {
-        let mut r = Reader::new(value, "log");
-        match section {
-            SECTION_HEADER => {
-                let next = Some(r.u64()?).filter(|n| (1..POSITION_MAX).contains(n));
-                self.next = next.ok_or(RestoreError::Row("log"))?;
-                self.skipped = if r.is_empty() { 0 } else { r.u64()? };
-                self.tail_saved_bytes = if r.is_empty() { 0 } else { r.u64()? };
-                self.tail_first = self.next;
-            }
-            SECTION_BLOCKS => {
-                while !r.is_empty() {
-                    self.load_block(r.u64()?, r.u64()?, r.u32()?)?;
-                }
-            }
-            SECTION_TIMES => {
-                while !r.is_empty() {
-                    self.load_time_index_entry(r.u64()?, r.u64()?)?;
-                }
-            }
-            SECTION_TAIL => self.load_tail(suffix, value)?,
-            _ => return Err(RestoreError::Row("log")),
-        }
-        Ok(())
-    }
-
-    fn load_block(&mut self, first: u64, last: u64, live: u32) -> Result<(), RestoreError> {
-        let before = self
-            .blocks
-            .last_key_value()
-            .map_or(0, |(_, meta)| meta.last);
-        if !(before < first && first <= last && last < self.next && live > 0) {
-            return Err(RestoreError::Row("block"));
-        }
-        self.blocks.insert(first, BlockMeta { last, live });
-        Ok(())
-    }
-
-    fn load_time_index_entry(&mut self, first: u64, interval: u64) -> Result<(), RestoreError> {
-        let rises = self
-            .time_index
-            .back()
-            .is_none_or(|(f, q)| *f < first && *q < interval);
-        if !(rises && (1..self.next).contains(&first)) {
-            return Err(RestoreError::Row("time"));
-        }
-        self.time_index.push_back((first, interval));
-        Ok(())
-    }
-
-    fn load_tail(&mut self, position: u64, record: &Bytes) -> Result<(), RestoreError> {
-        if self.tail.is_empty() {
-            if self.block_start_of(position).is_some() {
-                return Err(RestoreError::Row("tail"));
-            }
-            self.tail_first = position;
-        }
-        let span = position
-            .checked_sub(self.tail_first)
-            .and_then(|s| usize::try_from(s).ok());
-        let slot = span.filter(|s| (self.tail.len()..TAIL_SPAN_MAX).contains(s));
-        let slot = slot
-            .filter(|_| position < self.next)
-            .ok_or(RestoreError::Row("tail"))?;
-        self.tail.resize(slot, None);
-        self.tail_bytes += record.len();
-        self.tail.push_back(Some(record.clone()));
-        Ok(())
-    }
-
-    /// Validates the log and pads its tail, after the last snapshot row is loaded.
-    pub(crate) fn finish_load(&mut self) -> Result<(), RestoreError> {
-        let span = self
-            .next
-            .checked_sub(self.tail_first)
-            .ok_or(RestoreError::Row("log"))?;
-        let span = usize::try_from(span).ok().filter(|s| *s <= TAIL_SPAN_MAX);
-        self.tail
-            .resize(span.ok_or(RestoreError::Row("tail"))?, None);
-        Ok(())
     }
 }
 

@@ -11,7 +11,7 @@ use levada_types::Timestamp;
 use prost::Message;
 
 use crate::proto::{Outcome, ReceiveOutcome, outcome};
-use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, key_field};
+use crate::snapshot::{Reader, RestoreError, Rows, Table, key_field};
 
 /// The idle time after which a proposer's cached outcomes are evicted. The limit far exceeds any caller's timeout.
 const PROPOSER_IDLE_MS_MAX: u64 = 600_000;
@@ -102,15 +102,12 @@ impl ProposalDedup {
 
     pub(crate) fn encode(&self, rows: &mut Rows) {
         for (origin, proposer) in &self.proposers {
-            let mut w = Writer::default();
-            w.time(proposer.last_at);
-            w.u64(proposer.evicted_through);
-            rows.put(Table::Proposer, &origin.to_be_bytes(), w.finish());
+            rows.write((Table::Proposer, *origin), |w| {
+                w.time(proposer.last_at);
+                w.u64(proposer.evicted_through);
+            });
             for (sequence, encoded) in &proposer.outcomes {
-                let mut key = [0; 16];
-                key[..8].copy_from_slice(&origin.to_be_bytes());
-                key[8..].copy_from_slice(&sequence.to_be_bytes());
-                rows.put(Table::Outcome, &key, encoded.clone());
+                rows.put((Table::Outcome, (*origin, *sequence)), encoded);
             }
         }
     }
@@ -120,7 +117,7 @@ impl ProposalDedup {
         &mut self,
         table: Table,
         key: &[u8],
-        value: &Bytes,
+        value: &[u8],
     ) -> Result<(), RestoreError> {
         let origin = u64::from_be_bytes(key_field(key, 0, "lane")?);
         let proposer = self.proposers.entry(origin).or_default();
@@ -131,7 +128,9 @@ impl ProposalDedup {
             self.by_last_proposal.insert((proposer.last_at, origin));
         } else {
             let sequence = u64::from_be_bytes(key_field(key, 8, "lane")?);
-            proposer.outcomes.insert(sequence, value.clone());
+            proposer
+                .outcomes
+                .insert(sequence, Bytes::copy_from_slice(value));
         }
         Ok(())
     }

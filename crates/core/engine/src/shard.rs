@@ -19,7 +19,7 @@ use crate::proto::{
     BatchSlice, CompressedBatch, NewRecord, PutRecordsOutcome, Record, ShardConfig,
     ShardQueueConfig,
 };
-use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
+use crate::snapshot::{Reader, RestoreError, Rows, single};
 use crate::tier::{Deletions, ShardTier};
 use crate::view::ShardView;
 use queue::{ShardQueue, Side};
@@ -290,23 +290,19 @@ impl Shard {
         }
     }
 
-    pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
-        rows.put(
-            SECTION_SHARD,
-            0,
-            prost::Message::encode_to_vec(&self.config),
-        );
-        self.log.encode(rows);
+    pub(crate) fn encode(&self, rows: &mut Rows) {
+        rows.put_message(single(SECTION_SHARD), &self.config);
+        self.log.encode(rows, 0);
         self.tier.encode(rows);
-        let mut state = Writer::default();
-        state.u64(self.horizon);
-        state.u64(self.rate_window.second);
-        state.u64(self.rate_window.records);
-        state.u64(self.rate_window.bytes);
-        state.u64(self.bytes_written);
-        rows.put(SECTION_SHARD_STATE, 0, state.finish());
+        rows.write(single(SECTION_SHARD_STATE), |w| {
+            w.u64(self.horizon);
+            w.u64(self.rate_window.second);
+            w.u64(self.rate_window.records);
+            w.u64(self.rate_window.bytes);
+            w.u64(self.bytes_written);
+        });
         self.savings.encode(rows);
-        queue::encode(&self.queues, rows);
+        self.queues.values().for_each(|queue| queue.encode(rows));
     }
 
     pub(crate) fn load_queues(&mut self, section: u8, value: &[u8]) -> Result<(), RestoreError> {

@@ -23,7 +23,7 @@ mod tenants;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use levada_types::{Timestamp, limits};
 
@@ -36,6 +36,7 @@ use crate::proto::{
     DeleteResult, Hold, NewMessage, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, Sent,
     VisibilityResult,
 };
+use crate::snapshot::TrackedMap;
 use crate::transfer::hash_u64;
 use crate::view::{Counts, MessageView};
 use delayed::DelayedMessages;
@@ -65,7 +66,7 @@ struct ClaimState {
 pub(crate) struct StandardQueue {
     /// The ready messages, by tenant (the message group, for fair queuing).
     tenants: TenantQueues,
-    claims: BTreeMap<u64, ClaimState>,
+    claims: TrackedMap<u64, ClaimState>,
     /// (visibility deadline, position) of each in-flight message, earliest first.
     timers: BTreeSet<(Timestamp, u64)>,
     delayed: DelayedMessages,

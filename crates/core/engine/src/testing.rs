@@ -1,5 +1,6 @@
 //! Creates partitions for unit tests. `Partition::new` starts in format 1, which only the replay of an old log stays in.
 
+use levada_types::rows::Row;
 use levada_types::{PartitionId, Timestamp};
 
 use crate::format::Format;
@@ -27,4 +28,15 @@ pub(crate) fn partition_in_format(id: PartitionId, format: u32) -> Partition {
     partition.apply(Timestamp::ZERO, proposal, &mut Effects::default());
     assert_eq!(partition.format(), format);
     partition
+}
+
+/// Checks that the partition's changes turn the rows from `before` into the current ones, and returns those.
+pub(crate) fn check_changes(partition: &mut Partition, before: &[Row]) -> Vec<Row> {
+    let rows = partition.snapshot();
+    assert_eq!(
+        partition.take_changes().apply(before),
+        rows,
+        "a change was not tracked"
+    );
+    rows
 }

@@ -26,7 +26,7 @@ use crate::proto::{
     Destination, Published, PublishedMessage, Record, Replay, ReplayOutcome, ReplayStatus,
     TopicConfig,
 };
-use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
+use crate::snapshot::{Reader, RestoreError, Rows, TrackedMap, list, single};
 use crate::transfer::{OutboxKind, Transfers};
 use crate::view::ShardView;
 
@@ -40,8 +40,8 @@ pub(crate) const OUTBOX_ITEMS_MAX: usize = 500_000;
 pub(crate) const SECTION_CONFIG: u8 = 0x00;
 pub(crate) const SECTION_STATE: u8 = 0x01;
 pub(crate) const SECTION_REPLAYS: u8 = 0x06;
-pub(crate) const SECTION_DEDUPLICATION: u8 = 0x07;
-/// Replaces `SECTION_DEDUPLICATION` if any deduplication ID is stored with a hash of its group (format 6).
+/// Deduplication IDs without a hash of their group. Only releases up to 0.4.0 write this section.
+const SECTION_DEDUPLICATION: u8 = 0x07;
 const SECTION_DEDUP_WITH_GROUPS: u8 = 0x08;
 const SECTION_FAN_OUTS: u8 = 0x09;
 
@@ -83,7 +83,7 @@ pub(crate) struct Topic {
     /// The latest replay of each subscription, by subscription ID.
     replays: BTreeMap<u64, ReplayState>,
     /// The unfinished fan-outs, by message position.
-    pub(crate) fan_outs: BTreeMap<u64, FanOut>,
+    pub(crate) fan_outs: TrackedMap<u64, FanOut>,
     /// The deadline under which this topic is registered in the partition's timer index.
     pub(crate) due: Option<Timestamp>,
 }
@@ -102,7 +102,7 @@ impl Topic {
             archive_from: 1,
             deduplication: Deduplication::default(),
             replays: BTreeMap::new(),
-            fan_outs: BTreeMap::new(),
+            fan_outs: TrackedMap::default(),
             due: None,
         }
     }
@@ -366,41 +366,31 @@ impl Topic {
         Some(self.replays.get(&subscription)?.outcome())
     }
 
-    pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
-        rows.put(
-            SECTION_CONFIG,
-            0,
-            prost::Message::encode_to_vec(&self.config),
-        );
-        let mut state = Writer::default();
-        state.u64(self.archive_from);
-        rows.put(SECTION_STATE, 0, state.finish());
-        self.log.encode(rows);
-        rows.put_all(SECTION_REPLAYS, &self.replays, |w, (subscription, of)| {
-            w.u64(*subscription);
-            w.u64(of.replay);
-            w.u64(of.next);
-            w.u64(of.live_from);
-            w.u64(u64::from(of.is_done));
-        });
-        let ids = &self.deduplication;
-        if ids.has_group_hashes() {
-            rows.put_all(
-                SECTION_DEDUP_WITH_GROUPS,
-                ids.group_hashes().zip(ids.iter()),
-                |w, (group_hash, entry)| {
-                    w.u64(group_hash);
-                    Deduplication::write(w, entry);
-                },
-            );
-        } else {
-            rows.put_all(SECTION_DEDUPLICATION, ids.iter(), Deduplication::write);
+    pub(crate) fn encode(&self, rows: &mut Rows) {
+        rows.put_message(single(SECTION_CONFIG), &self.config);
+        rows.write(single(SECTION_STATE), |w| w.u64(self.archive_from));
+        self.log.encode(rows, 0);
+        for (subscription, of) in &self.replays {
+            rows.write((list(SECTION_REPLAYS), *subscription), |w| {
+                w.u64(*subscription);
+                w.u64(of.replay);
+                w.u64(of.next);
+                w.u64(of.live_from);
+                w.u64(u64::from(of.is_done));
+            });
         }
-        rows.put_all(SECTION_FAN_OUTS, self.fan_outs.values(), |w, fan_out| {
-            w.u64(fan_out.position);
-            w.u64(fan_out.after);
-            w.u64(fan_out.last);
-        });
+        self.deduplication.encode(rows, SECTION_DEDUP_WITH_GROUPS);
+        rows.put_map(
+            list(SECTION_FAN_OUTS),
+            &self.fan_outs,
+            |rows, _, fan_out| {
+                rows.write((), |w| {
+                    w.u64(fan_out.position);
+                    w.u64(fan_out.after);
+                    w.u64(fan_out.last);
+                });
+            },
+        );
     }
 
     /// Restores one snapshot row. The caller handles the first row, which is the topic's configuration.

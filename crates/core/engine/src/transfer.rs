@@ -14,7 +14,7 @@ use levada_types::{PartitionId, ResourceId, Timestamp};
 use sha2::{Digest, Sha256};
 
 use crate::proto::{Deliver, Record, TransferItem};
-use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer, key_field};
+use crate::snapshot::{Reader, RestoreError, Rows, Table, UnchangedRange, Writer, key_field};
 
 /// A pending transfer of one message, without its payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -255,6 +255,7 @@ struct Outbox {
     last: u64,
     /// The pending items, ordered by number.
     items: VecDeque<OutboxItem>,
+    unchanged: UnchangedRange,
 }
 
 /// A partition's outboxes, and the high-water marks of its incoming transfers.
@@ -318,6 +319,9 @@ impl Transfers {
                 .items
                 .retain(|item| item.from_queue != queue || !positions.contains(&item.position));
             self.item_count -= before - outbox.items.len();
+            if outbox.items.len() < before {
+                outbox.unchanged = UnchangedRange::default();
+            }
         }
     }
 
@@ -378,21 +382,17 @@ impl Transfers {
 
     pub(crate) fn encode(&self, rows: &mut Rows) {
         for (to, outbox) in &self.outboxes {
-            let to = to.0.to_be_bytes();
-            let mut header = Writer::default();
-            header.u64(outbox.last);
-            rows.put(Table::Outbox, &to, header.finish());
-            for item in &outbox.items {
-                let mut key = [0; 12];
-                key[..4].copy_from_slice(&to);
-                key[4..].copy_from_slice(&item.number.to_be_bytes());
-                rows.put(Table::OutboxItem, &key, encode_item(item));
-            }
+            rows.write((Table::Outbox, *to), |w| w.u64(outbox.last));
+            let items = (&outbox.items, &outbox.unchanged);
+            rows.put_deque(
+                (Table::OutboxItem, *to),
+                items,
+                |item| item.number,
+                write_item,
+            );
         }
         for (source, mark) in &self.inbox {
-            let mut w = Writer::default();
-            w.u64(*mark);
-            rows.put(Table::Inbox, &source.0.to_be_bytes(), w.finish());
+            rows.write((Table::Inbox, *source), |w| w.u64(*mark));
         }
     }
 
@@ -423,8 +423,7 @@ impl Transfers {
     }
 }
 
-fn encode_item(item: &OutboxItem) -> Bytes {
-    let mut w = Writer::default();
+fn write_item(w: &mut Writer, item: &OutboxItem) {
     w.u64(item.to_queue.0);
     w.u64(item.from_queue.0);
     w.u64(item.position);
@@ -453,7 +452,6 @@ fn encode_item(item: &OutboxItem) -> Bytes {
             w.bytes(suffix);
         }
     }
-    w.finish()
 }
 
 fn decode_item(number: u64, r: &mut Reader<'_>) -> Result<OutboxItem, RestoreError> {

@@ -10,8 +10,8 @@ use levada_router::DiskSpaceProbe;
 use levada_router::tier::TierOptions;
 use levada_rpc::{PeerOptions, Transport};
 use levada_storage::{
-    BlockOptions, BlockStore, CheckpointError, CheckpointStore, Cipher, DataDir, LogOpenError,
-    LogOptions, LogStore, MasterKeys, Space, private,
+    BlockOptions, BlockStore, CheckpointError, CheckpointOptions, CheckpointStore, Cipher, DataDir,
+    LogOpenError, LogOptions, LogStore, MasterKeys, Space, private,
 };
 
 use crate::start_phase::StartPhase;
@@ -122,7 +122,7 @@ pub(crate) fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Sto
         missing_checkpoints(&paths.checkpoints, &log),
     )?;
     let checkpoints = open_store(&paths.checkpoints, CheckpointError::is_damage, |path| {
-        CheckpointStore::open_and_reclaim(path).map(|store| store.with_cipher(cipher()))
+        CheckpointStore::open(path, CheckpointOptions::with_cipher(cipher()))
     })?;
     create_unless_lost(
         &paths.blocks,

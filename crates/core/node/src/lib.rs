@@ -4,6 +4,7 @@
 //! for the node's lifetime.
 
 mod background;
+mod catch_up;
 mod environment;
 #[cfg(test)]
 mod lost_blocks;
@@ -12,6 +13,7 @@ mod options;
 mod peer_server;
 mod readiness;
 mod replace_data;
+mod rollback;
 mod start;
 mod start_phase;
 mod stats;
@@ -19,6 +21,8 @@ mod status;
 
 pub use environment::{Environment, OpenStores, StorePaths, Stores};
 pub use levada_cluster::{MemberHealth, RepairStatus, StartError, UpgradeOptions};
+pub use levada_maintenance::Maintenance;
+pub use levada_maintenance::scrub::{ScrubOptions, ScrubSchedule};
 pub use levada_router::DiskSpaceProbe;
 pub use node::Node;
 pub use options::{NodeOptions, ON_DEMAND_WINDOW_DEFAULT, RepairOptions};

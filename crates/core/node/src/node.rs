@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use levada_broker::Broker;
 use levada_cluster::{Bootstrap, Cluster, Operator, StartError, transfer_all_leadership};
+use levada_maintenance::Maintenance;
 use levada_replica::Replicas;
 use levada_router::Router;
-use levada_storage::{BlockStore, LogStore};
+use levada_storage::{BlockStore, CheckpointStore, LogStore};
 use levada_types::boxed;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -23,6 +24,7 @@ pub struct Node {
     pub(crate) router: Router,
     pub(crate) broker: Broker,
     pub(crate) cluster: Cluster,
+    pub(crate) maintenance: Maintenance,
     pub(crate) bootstrap: Arc<Bootstrap>,
     pub(crate) storage: Storage,
     pub(crate) readiness: Readiness,
@@ -35,6 +37,7 @@ pub struct Node {
 pub(crate) struct Storage {
     pub(crate) log: Arc<LogStore>,
     pub(crate) blocks: Arc<BlockStore>,
+    pub(crate) checkpoints: Arc<CheckpointStore>,
 }
 
 impl Node {
@@ -67,6 +70,11 @@ impl Node {
     /// A handle on queues, streams, tables and topics.
     pub fn broker(&self) -> Broker {
         self.broker.clone()
+    }
+
+    /// A handle on the maintenance of the stored data.
+    pub fn maintenance(&self) -> Maintenance {
+        self.maintenance.clone()
     }
 
     /// Registers a callback for the utilization of the SNS signing threads, which `levada doctor` shows.

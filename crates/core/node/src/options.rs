@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use levada_broker::ScrubOptions;
 use levada_cluster::UpgradeOptions;
 use levada_engine::proto::ValueWrite;
+use levada_maintenance::scrub::ScrubOptions;
 
 /// A node's startup options.
 #[derive(Clone, Debug)]

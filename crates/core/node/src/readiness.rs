@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use levada_cluster::{Cluster, check_format};
 use levada_replica::{Group, GroupStatus};
@@ -10,13 +9,14 @@ use levada_router::{PartitionRoute, Router};
 use levada_rpc::OUTDATED_PEER;
 use levada_types::{NodeId, PartitionId};
 
+use crate::catch_up::{CatchUp, CatchUpState};
+
 /// A node's health checks; cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Readiness {
-    router: Router,
-    cluster: Cluster,
-    /// Whether this node has caught up with the leader of every partition since its start.
-    pub(crate) caught_up: Arc<AtomicBool>,
+    pub(crate) router: Router,
+    pub(crate) cluster: Cluster,
+    pub(crate) catch_up: CatchUpState,
 }
 
 impl Readiness {
@@ -24,7 +24,7 @@ impl Readiness {
         Self {
             router,
             cluster,
-            caught_up: Arc::default(),
+            catch_up: CatchUpState::default(),
         }
     }
 
@@ -66,7 +66,7 @@ impl Readiness {
     }
 
     /// Checks that the node can serve clients, and that the cluster would survive the loss of another node and its
-    /// disk. Every partition must have a reachable leader; this node must have caught up since startup, and be a
+    /// disk. Every partition must have a reachable leader; this node must have caught up, and be a
     /// committed voter of each of its partitions; and no partition may have a voter that was replaced or is not a
     /// member. The error gives the reason why not.
     pub(crate) fn ready(&self) -> Result<(), String> {
@@ -91,8 +91,8 @@ impl Readiness {
         if !self.router.replicas().clock().is_known() {
             return Err("waiting for a majority of members whose clocks agree; check NTP, and start the members that are down".into());
         }
-        // Only the catch-up at startup matters. A replica that moves here later is a learner, and serves no request.
-        if !self.caught_up.load(Ordering::Relaxed) {
+        let catch_up = *self.catch_up.borrow();
+        if matches!(catch_up, CatchUp::Starting) {
             return Err(match missing_replica_count(&self.router) {
                 0 => "this node is still catching up with the cluster after starting".into(),
                 missing => format!("this node is waiting for its replicas of {missing} partitions"),
@@ -105,6 +105,9 @@ impl Readiness {
                 stuck.len(),
                 format_partitions(&stuck)
             ));
+        }
+        if !catch_up.is_current() {
+            return Err("this node has fallen behind, and is catching up with the cluster".into());
         }
         // Skip replicas that are still moving here: they have no membership, or an outdated one from the log that they
         // replay.

@@ -11,10 +11,11 @@ use levada_cluster::{
     Bootstrap, Cluster, Membership, StartError, removal_message, start_timeline,
     wait_for_peer_verification,
 };
+use levada_maintenance::Maintenance;
 use levada_placement::REPLICATION_FACTOR;
 use levada_replica::{Group, KnownCommits, ReplicaOptions, Replicas};
 use levada_router::tier::Tier;
-use levada_router::{FailedReads, Members, Records, Router, RouterComponents};
+use levada_router::{Members, Records, Router, RouterComponents};
 use levada_rpc::{Identity, PeerOptions, PeerServer, Peers, Roster, TransportServer};
 use levada_storage::DataDir;
 use levada_storage::identity::DataDirError;
@@ -29,6 +30,7 @@ use crate::options::NodeOptions;
 use crate::peer_server::PeerDispatcher;
 use crate::readiness::Readiness;
 use crate::replace_data::{FencedNode, anonymous_peers, replace_damaged_data, replace_fenced_data};
+use crate::rollback::prepare_rollback;
 use crate::start_phase::StartPhase;
 
 /// A leader that sends nothing for this long is suspected to have failed. The timeout is shorter than the leader lease,
@@ -96,17 +98,26 @@ async fn start_once(
         Ok(opened) => opened,
         Err(error) => return Err(abort_start(early, error).await),
     };
-    let (broker, cluster, router) = &opened;
+    let (broker, cluster, maintenance, router) = opened;
     // Cannot fail: the router is set only here.
     let _ = early.handler.router.set(router.clone());
-    let Stores { log, blocks, .. } = early.stores;
+    let Stores {
+        log,
+        blocks,
+        checkpoints,
+    } = early.stores;
     let node = Node {
-        router: router.clone(),
-        broker: broker.clone(),
-        cluster: cluster.clone(),
-        bootstrap: early.bootstrap,
         readiness: Readiness::new(router.clone(), cluster.clone()),
-        storage: Storage { log, blocks },
+        router,
+        broker,
+        cluster,
+        maintenance,
+        bootstrap: early.bootstrap,
+        storage: Storage {
+            log,
+            blocks,
+            checkpoints,
+        },
         stop: early.stop,
         server: early.server,
         is_first_run: !early.was_member && !membership.joined,
@@ -280,27 +291,49 @@ async fn listen(
     }))
 }
 
+fn new_replicas(
+    environment: &Environment,
+    early: &BootstrapComponents,
+    members: usize,
+) -> Arc<Replicas> {
+    let options = ReplicaOptions {
+        host: environment.host.clone(),
+        members,
+        ..ReplicaOptions::default()
+    };
+    let Stores {
+        log,
+        blocks,
+        checkpoints,
+    } = &early.stores;
+    let (node, peers) = (early.bootstrap.node(), early.peers.clone());
+    Arc::new(Replicas::new(
+        node,
+        peers,
+        log.clone(),
+        blocks.clone(),
+        checkpoints.clone(),
+        options,
+    ))
+}
+
 async fn open_node(
     environment: &Environment,
     early: &BootstrapComponents,
     cluster: u64,
     membership: &Membership,
     options: &NodeOptions,
-) -> Result<(Broker, Cluster, Router), StartError> {
+) -> Result<(Broker, Cluster, Maintenance, Router), StartError> {
     let (node, blocking) = (early.bootstrap.node(), environment.host.blocking);
     let members = Arc::new(Members::new(node, early.peers.clone(), membership.moved()));
     members.set(cluster, membership.members());
-    let replicas = Arc::new(Replicas::new(
-        node,
-        early.peers.clone(),
-        early.stores.log.clone(),
-        early.stores.blocks.clone(),
-        early.stores.checkpoints.clone(),
-        ReplicaOptions {
-            host: environment.host.clone(),
-            members: members.count(),
-            ..ReplicaOptions::default()
-        },
+    let replicas = new_replicas(environment, early, members.count());
+    let Stores {
+        log, checkpoints, ..
+    } = &early.stores;
+    let maintenance = Arc::new(levada_maintenance::State::new(
+        log.clone(),
+        checkpoints.clone(),
     ));
     let records = Arc::new(Records {
         node,
@@ -308,7 +341,7 @@ async fn open_node(
         members: members.clone(),
         blocking,
         tier: Tier::new(environment.tier.clone(), early.is_encrypted, blocking),
-        failed_reads: FailedReads::default(),
+        repair: maintenance.clone(),
         has_repaired_block: false.into(),
     });
     // Checked before the replica is opened: without a stored catalog replica, the cluster is new to this node.
@@ -330,6 +363,7 @@ async fn open_node(
     ));
     let mut hooks = broker.hooks();
     hooks.extend(cluster.hooks());
+    hooks.extend(maintenance.hooks());
     let router = Router::new(RouterComponents {
         node,
         members,
@@ -343,9 +377,11 @@ async fn open_node(
         router.replicas().shutdown().await;
         return Err(error);
     }
+    prepare_rollback(&router, &early.bootstrap, checkpoints.clone()).await;
     Ok((
         Broker::new(router.clone(), broker),
         Cluster::new(router.clone(), cluster),
+        Maintenance::new(router.clone(), maintenance),
         router,
     ))
 }

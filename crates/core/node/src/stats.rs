@@ -27,6 +27,10 @@ pub struct NodeStats {
     pub log_disk_bytes: u64,
     /// Bytes of the segment files.
     pub segment_disk_bytes: u64,
+    /// Bytes of the checkpoints' page files.
+    pub checkpoint_disk_bytes: u64,
+    /// The number of partitions whose last checkpoint has failed.
+    pub failed_checkpoints: usize,
     /// The number of fsyncs of the log and the block store since the node started.
     pub fsyncs: u64,
     /// Microseconds spent in the fsyncs of the Raft log.
@@ -73,6 +77,11 @@ impl Node {
             disk_stalled: self.router.is_disk_stalled(),
             log_disk_bytes: log.disk_bytes.load(Ordering::Relaxed),
             segment_disk_bytes: blocks.disk_bytes.load(Ordering::Relaxed),
+            checkpoint_disk_bytes: self.storage.checkpoints.disk_bytes(),
+            failed_checkpoints: local_groups
+                .iter()
+                .filter_map(|group| group.checkpoint_failure())
+                .count(),
             fsyncs: log.syncs.load(Ordering::Relaxed) + blocks.syncs.load(Ordering::Relaxed),
             fsync_micros_sum: log.sync_us_sum.load(Ordering::Relaxed),
             commits,

@@ -174,6 +174,9 @@ pub struct SnapshotBegin {
     pub blocks: ::prost::alloc::vec::Vec<BlockName>,
     #[prost(uint64, tag = "6")]
     pub to: u64,
+    /// the IDs of the state's pages, in order; version 0.4.0 sends none
+    #[prost(bytes = "bytes", repeated, tag = "7")]
+    pub pages: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BlockName {
@@ -186,6 +189,14 @@ pub struct BlockName {
 pub struct SnapshotBeginReply {
     #[prost(message, repeated, tag = "1")]
     pub missing: ::prost::alloc::vec::Vec<BlockName>,
+    /// Absent if the receiver runs version 0.4.0, which needs packed rows instead.
+    #[prost(message, optional, tag = "2")]
+    pub missing_pages: ::core::option::Option<MissingPages>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MissingPages {
+    #[prost(uint32, repeated, tag = "1")]
+    pub indexes: ::prost::alloc::vec::Vec<u32>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotChunk {
@@ -195,6 +206,8 @@ pub struct SnapshotChunk {
     pub rows: ::prost::alloc::vec::Vec<Row>,
     #[prost(message, repeated, tag = "3")]
     pub blocks: ::prost::alloc::vec::Vec<Block>,
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub pages: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Row {

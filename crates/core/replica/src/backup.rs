@@ -5,35 +5,32 @@ use std::io;
 use std::sync::mpsc::sync_channel;
 use std::sync::{Arc, OnceLock};
 
-use bytes::Bytes;
 use levada_engine::proto::TieredObject;
-use levada_storage::blocks::{BlockId, PinGuard};
 use levada_storage::checkpoint::{CheckpointMeta, CheckpointStore};
 use levada_storage::log::{LogStore, StateKey};
+use levada_types::rows::Changes;
 use levada_types::{NodeId, PartitionId};
 use prost::Message as _;
 
 use crate::proto;
+use crate::snapshot::CapturedState;
 
 /// The term of a restored partition's last entry and vote. The first election starts a higher term.
 const RESTORED_TERM: u64 = 1;
 
-/// The state of a partition at one applied entry. Its blocks stay pinned until this value is dropped.
+/// The state of a partition at a cut point.
 pub struct FrozenState {
     /// Index of the last entry that the state includes.
     pub applied_index: u64,
-    /// The state's rows, sorted by key.
-    pub rows: Vec<(Bytes, Bytes)>,
-    /// The blocks that the rows refer to.
-    pub blocks: Vec<BlockId>,
+    /// The pages and blocks.
+    pub state: CapturedState,
     /// The objects in tiered storage that the rows refer to. Unlike the blocks, they are not protected from deletion.
     pub objects: Vec<TieredObject>,
-    pub(crate) _pin: PinGuard,
 }
 
 /// A log index at which a replica preserves its state for a backup, for as long as this value exists.
 ///
-/// The state is serialized on demand, or else just before the next entry is applied, so an idle partition costs nothing.
+/// The state is captured on demand, or else just before the next entry is applied, so an idle partition costs nothing.
 pub struct CutPoint {
     /// Index of the last log entry that the preserved state includes.
     pub index: u64,
@@ -46,7 +43,7 @@ pub fn write_restored_partition(
     (node, address): (NodeId, &str),
     partition: PartitionId,
     applied_index: u64,
-    rows: Vec<(Bytes, Bytes)>,
+    rows: &Changes,
     log: &LogStore,
     checkpoints: &CheckpointStore,
 ) -> io::Result<()> {
@@ -73,9 +70,7 @@ pub fn write_restored_partition(
         applied_index: applied_index + 1,
         opaque: meta.encode_to_vec().into(),
     };
-    checkpoints
-        .save(partition, meta, &rows)
-        .map_err(io::Error::other)?;
+    checkpoints.save(partition, meta, rows, u64::MAX)?;
     let vote = proto::Vote {
         term: RESTORED_TERM,
         node: node.0,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use levada_engine::Partition;
 use levada_rpc::{Identity, PeerOptions, Peers, RemoteError, Roster};
-use levada_storage::checkpoint::CheckpointMeta;
+use levada_storage::checkpoint::{CheckpointMeta, Pages};
 use levada_storage::log::{LogEntry, StateKey};
 use levada_storage::{BlockOptions, BlockStore, CheckpointStore, DataDir, LogOptions, LogStore};
 use levada_types::{NodeId, PartitionId};
@@ -25,6 +25,7 @@ use crate::log_store::GroupLog;
 use crate::network::{decode_append_reply, encode_append, method};
 use crate::{Group, Host, ReplicaOptions, Replicas, proto};
 
+mod failed_checkpoints;
 mod leases;
 mod lost_entries;
 mod watchdog;
@@ -84,7 +85,7 @@ impl Stores {
         };
         let log = LogStore::open(&dir.log_path(), options).expect("a log");
         let blocks = BlockStore::open(&dir.blocks_path(), BlockOptions::default());
-        let checkpoints = CheckpointStore::open(&dir.checkpoints_path());
+        let checkpoints = CheckpointStore::open(&dir.checkpoints_path(), Default::default());
         Self {
             log: Arc::new(log),
             blocks: Arc::new(blocks.expect("blocks")),
@@ -180,6 +181,9 @@ impl Follower {
 
     async fn install(&self, term: u64, last: LogId) -> Result<(), RemoteError> {
         let transfer = self.transfers.fetch_add(1, Ordering::SeqCst);
+        let pages = Pages::default()
+            .apply(&Partition::new(PARTITION).take_all_rows())
+            .expect("pages");
         let begin = proto::SnapshotBegin {
             transfer,
             vote: Some(codec::vote_to_proto(&Vote::new_committed(term, LEADER))),
@@ -187,14 +191,16 @@ impl Follower {
             membership: Some(stored_membership()),
             blocks: Vec::new(),
             to: FOLLOWER,
+            pages: pages.ids().map(|id| id.to_vec().into()).collect(),
         };
         self.call(method::SNAPSHOT_BEGIN, begin.encode_to_vec())
             .await?;
-        let rows = Partition::new(PARTITION).snapshot().into_iter();
         let chunk = proto::SnapshotChunk {
             transfer,
-            rows: rows.map(|(key, value)| proto::Row { key, value }).collect(),
-            blocks: Vec::new(),
+            pages: (0..)
+                .map_while(|index| Some(pages.read(index)?.expect("a page").0))
+                .collect(),
+            ..Default::default()
         };
         self.call(method::SNAPSHOT_CHUNK, chunk.encode_to_vec())
             .await?;
@@ -249,10 +255,10 @@ async fn write_interrupted_install(path: &Path, steps: u32) {
             applied_index: last.index + 1,
             opaque: opaque.encode_to_vec().into(),
         };
-        let rows = Partition::new(PARTITION).snapshot();
+        let rows = Partition::new(PARTITION).take_all_rows();
         stores
             .checkpoints
-            .save(PARTITION, meta, &rows)
+            .save(PARTITION, meta, &rows, u64::MAX)
             .expect("a checkpoint");
     }
     if steps >= 2 {

@@ -544,6 +544,14 @@ impl Group {
         if let Err(error) = self.raft.shutdown().await {
             tracing::warn!(partition = %self.id, %error, "the replica did not stop cleanly");
         }
+        let applied = self.applied.clone();
+        // Closing cannot panic.
+        let _ = self
+            .applied
+            .host
+            .blocking
+            .run(move || applied.close())
+            .await;
     }
 }
 

@@ -47,8 +47,9 @@ pub use group::{
     RowWatch, WriteBarrier,
 };
 pub use host::{Blocking, BlockingTask, Host};
-pub use machine::block_id;
+pub use machine::{LoadedCheckpoint, block_id, load_checkpoint};
 pub use receive_limit::{ReceiveLimit, SpaceLimit};
 pub use removed_replicas::is_tombstone;
 pub use replay::Replay;
 pub use replicas::{Replicas, is_raft_method};
+pub use snapshot::CapturedState;

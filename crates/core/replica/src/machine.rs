@@ -1,37 +1,33 @@
-//! The Raft state machine of one group: applies entries to the engine, and saves and loads checkpoints.
+//! The Raft state machine of one group: applies entries to the engine, and installs snapshots.
 
+mod checkpoint;
 mod cut_points;
 mod origins;
 
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use levada_engine::proto::Outcome;
-use levada_engine::{BlockRef, Effects, Partition, RestoreError, read_proposal};
+use levada_engine::{BlockRef, Effects, Partition, read_proposal};
 use levada_storage::blocks::{BlockId, BlockStore, PinGuard};
-use levada_storage::checkpoint::{CheckpointMeta, CheckpointStore};
+use levada_storage::checkpoint::CheckpointStore;
 use levada_storage::log::LogStore;
+use levada_types::rows::Changes;
 use levada_types::{NodeId, PartitionId, Timestamp};
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot};
-use prost::Message as _;
-use tokio::sync::watch;
 
+pub use self::checkpoint::{LoadedCheckpoint, load_checkpoint};
 use self::origins::Origins;
 use crate::backup::CutPoint;
-use crate::codec::{self, LogId, RaftMembership};
+use crate::codec::{LogId, RaftMembership};
 use crate::config::{Command, TypeConfig};
 use crate::group::Events;
 use crate::host::Host;
-use crate::proto;
-use crate::snapshot::{CapturedState, PartitionSnapshot};
+use crate::snapshot::{PartitionSnapshot, RaftSnapshot, SnapshotMeta};
 use crate::time::PartitionClock;
-
-type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
-type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, PartitionSnapshot>;
 
 /// The applied state of one group, shared between openraft's worker and the group's readers.
 pub(crate) struct AppliedState {
@@ -41,13 +37,16 @@ pub(crate) struct AppliedState {
     log: Arc<LogStore>,
     blocks: Arc<BlockStore>,
     checkpoints: Arc<CheckpointStore>,
-    checkpoint_indexes: watch::Sender<CheckpointIndexes>,
+    /// Held during a save. True once the replica has stopped.
+    saves: Mutex<bool>,
+    checkpoint_indexes: Mutex<CheckpointIndexes>,
+    checkpoint_failure: Mutex<Option<String>>,
     bytes_since_checkpoint: AtomicU64,
     applied_bytes: AtomicU64,
-    host: Host,
+    pub(crate) host: Host,
 }
 
-/// The last applied indexes of the two checkpoints on disk, as far as they are known since startup.
+/// The last applied indexes of the checkpoint and of its predecessor, as far as they are known since startup.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct CheckpointIndexes {
     pub(crate) newest: Option<u64>,
@@ -56,6 +55,10 @@ pub(crate) struct CheckpointIndexes {
 
 struct State {
     partition: Partition,
+    /// The changes that were taken from `partition`, but that no checkpoint has yet.
+    unsaved: Option<Arc<Changes>>,
+    /// Set if the checkpoint is not an earlier state of `partition`, so that changes do not apply to it.
+    differs_from_checkpoint: bool,
     last: Option<LogId>,
     membership: RaftMembership,
     clock: PartitionClock,
@@ -63,12 +66,12 @@ struct State {
     /// Pins the blocks that were moved to tiered storage since the last checkpoint, because that checkpoint may still
     /// refer to them.
     tiered: Vec<PinGuard>,
-    /// The log indexes at which backups need the state, and for which it has not been serialized yet.
+    /// The log indexes at which backups need the state, and for which it has not been captured yet.
     cut_points: Vec<Weak<CutPoint>>,
 }
 
 impl AppliedState {
-    /// Loads the newest intact checkpoint, or starts with an empty state.
+    /// Loads the checkpoint, or starts with an empty state.
     pub(crate) fn load(
         id: PartitionId,
         events: Arc<Events>,
@@ -79,6 +82,8 @@ impl AppliedState {
     ) -> io::Result<Self> {
         let mut state = State {
             partition: Partition::new(id),
+            unsaved: None,
+            differs_from_checkpoint: false,
             last: None,
             membership: RaftMembership::default(),
             clock: PartitionClock::new(),
@@ -86,20 +91,14 @@ impl AppliedState {
             tiered: Vec::new(),
             cut_points: Vec::new(),
         };
-        // sled can silently open with an older checkpoint, so the load fails if there is a gap between the checkpoint
-        // and the start of the log.
-        let found = checkpoints
-            .load_for_log(id, log.floor(id))
-            .map_err(|error| codec::load_error(error.is_damage(), error))?;
-        if let Some(checkpoint) = found {
-            let meta: proto::CheckpointMeta = codec::decode(checkpoint.meta.opaque, "checkpoint")?;
-            state.last = meta.last.as_ref().map(codec::log_id_from_proto);
-            state.membership = codec::stored_membership_from_proto(meta.membership)?;
-            state.partition = Partition::restore(id, checkpoint.rows).map_err(|error| {
-                let is_newer = matches!(error, RestoreError::Format | RestoreError::Newer(_));
-                codec::load_error(!is_newer, error)
-            })?;
-            state.clock.observe(state.partition.last_applied_at());
+        match load_checkpoint(&checkpoints, &log, id)? {
+            Some(loaded) => {
+                (state.partition, state.last, state.membership) =
+                    (loaded.state, loaded.last, loaded.membership);
+                state.clock.observe(state.partition.last_applied_at());
+            }
+            None if checkpoints.partitions().contains(&id) => checkpoints.remove(id)?,
+            None => {}
         }
         let live = state
             .partition
@@ -108,13 +107,15 @@ impl AppliedState {
             .map(|b| block_id(id, b))
             .collect();
         blocks.retain(id, &live);
-        let checkpoint_indexes = watch::Sender::new(CheckpointIndexes {
+        let checkpoint_indexes = Mutex::new(CheckpointIndexes {
             newest: state.last.map(|id| id.index),
             previous: None,
         });
         Ok(Self {
             id,
+            saves: Mutex::new(false),
             checkpoint_indexes,
+            checkpoint_failure: Mutex::default(),
             state: Mutex::new(state),
             events,
             log,
@@ -146,8 +147,10 @@ impl AppliedState {
         self.lock().last.map(|id| id.index)
     }
 
-    pub(crate) fn checkpoint_indexes(&self) -> watch::Receiver<CheckpointIndexes> {
-        self.checkpoint_indexes.subscribe()
+    pub(crate) fn checkpoint_indexes(&self) -> MutexGuard<'_, CheckpointIndexes> {
+        self.checkpoint_indexes
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(crate) fn bytes_since_checkpoint(&self) -> u64 {
@@ -221,99 +224,38 @@ impl AppliedState {
         Ok(outcomes)
     }
 
-    pub(crate) fn capture(&self) -> CapturedState {
-        let state = self.lock();
-        let blocks: Vec<BlockId> = state
-            .partition
+    /// Replaces the state with that of a snapshot, which [`Self::save_snapshot`] has saved. Blocks the thread.
+    fn install(&self, meta: &SnapshotMeta, partition: Partition) {
+        // A replica that has stopped saves nothing, so it needs no lock.
+        let _saving = self.lock_saves();
+        self.freeze_cut_points();
+        let live = partition
             .blocks()
             .into_iter()
-            .map(|b| block_id(self.id, b))
+            .map(|block| block_id(self.id, block))
             .collect();
-        let pin = self.blocks.pin(&blocks);
-        let rows = state.partition.snapshot();
-        CapturedState {
-            last: state.last,
-            membership: state.membership.clone(),
-            snapshot: PartitionSnapshot {
-                rows,
-                blocks,
-                _pin: Some(Arc::new(pin)),
-            },
-        }
-    }
-
-    /// Captures the current state in checkpoint form, without saving it. Blocks the thread.
-    pub(crate) fn capture_checkpoint(&self) -> io::Result<(CheckpointMeta, Vec<(Bytes, Bytes)>)> {
-        let captured = self.capture();
-        let Some(last) = captured.last else {
-            return Err(io::Error::other(format!("{} has no state yet", self.id)));
-        };
-        let meta = self.prepare_checkpoint(&captured, last)?;
-        Ok((meta, captured.snapshot.rows))
-    }
-
-    /// Makes the blocks that a checkpoint refers to durable, and returns its metadata.
-    fn prepare_checkpoint(
-        &self,
-        captured: &CapturedState,
-        last: LogId,
-    ) -> io::Result<CheckpointMeta> {
-        self.blocks
-            .sync_partition(self.id)
-            .map_err(io::Error::other)?;
-        let meta = proto::CheckpointMeta {
-            last: Some(codec::log_id_to_proto(&last)),
-            membership: Some(codec::stored_membership_to_proto(&captured.membership)),
-        };
-        Ok(CheckpointMeta {
-            // Log store indexes start at 1, Raft indexes at 0.
-            applied_index: last.index + 1,
-            opaque: meta.encode_to_vec().into(),
-        })
-    }
-
-    /// Writes the state as a checkpoint; from then on a restart needs only the log after it. Blocks the thread.
-    fn save(&self, captured: &CapturedState) -> io::Result<()> {
-        let Some(last) = captured.last else {
-            return Ok(());
-        };
-        let meta = self.prepare_checkpoint(captured, last)?;
-        let report = self
-            .checkpoints
-            .save(self.id, meta, &captured.snapshot.rows)
-            .map_err(io::Error::other)?;
-        self.checkpoint_indexes.send_modify(|checkpoint_indexes| {
-            // Do not record a checkpoint that is older than an installed snapshot: the store has skipped it.
-            if Some(last.index) >= checkpoint_indexes.newest {
-                checkpoint_indexes.previous = checkpoint_indexes.newest.replace(last.index);
-            }
-        });
-        tracing::debug!(partition = %self.id, index = last.index, ?report, "wrote a checkpoint");
-        Ok(())
-    }
-
-    fn install(&self, meta: &SnapshotMeta, snapshot: PartitionSnapshot) -> io::Result<()> {
-        let partition =
-            Partition::restore(self.id, snapshot.rows.iter().cloned()).map_err(io::Error::other)?;
-        let captured = CapturedState {
-            last: meta.last_log_id,
-            membership: meta.last_membership.clone(),
-            snapshot,
-        };
-        self.freeze_cut_points();
-        self.save(&captured)?;
-        let live = captured.snapshot.blocks.iter().copied().collect();
+        let index = meta.last_log_id.map_or(0, |last| last.index);
         let mut state = self.lock();
         state.clock.observe(partition.last_applied_at());
         state.partition = partition;
+        state.unsaved = None;
+        state.differs_from_checkpoint =
+            self.checkpoints.base(self.id).meta.applied_index != index + 1;
         state.tiered.clear();
         state.origins.clear();
         state.last = meta.last_log_id;
         state.membership = meta.last_membership.clone();
         drop(state);
+        self.record_checkpoint(index);
         self.blocks.retain(self.id, &live);
         self.events.snapshot_installed();
-        Ok(())
+    }
+
+    fn record_checkpoint(&self, index: u64) {
+        let mut indexes = self.checkpoint_indexes();
+        if Some(index) > indexes.newest {
+            indexes.previous = indexes.newest.replace(index);
+        }
     }
 }
 
@@ -338,13 +280,13 @@ impl StateMachine {
     }
 }
 
-fn raft_snapshot(captured: CapturedState) -> RaftSnapshot {
-    Snapshot {
-        meta: SnapshotMeta {
-            last_log_id: captured.last,
-            last_membership: captured.membership,
-        },
-        snapshot: captured.snapshot,
+impl State {
+    fn snapshot(&self, snapshot: PartitionSnapshot) -> RaftSnapshot {
+        let meta = SnapshotMeta {
+            last_log_id: self.last,
+            last_membership: self.membership.clone(),
+        };
+        Snapshot { meta, snapshot }
     }
 }
 
@@ -394,38 +336,36 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         meta: &SnapshotMeta,
         snapshot: PartitionSnapshot,
     ) -> io::Result<()> {
-        let applied = self.applied.clone();
-        let meta = meta.clone();
+        let PartitionSnapshot::Incoming(partition) = snapshot else {
+            return Err(io::Error::other(
+                "the snapshot was not received from a leader",
+            ));
+        };
+        let (applied, meta) = (self.applied.clone(), meta.clone());
         let blocking = self.applied.host.blocking;
         blocking
-            .run(move || applied.install(&meta, snapshot))
-            .await?
+            .run(move || applied.install(&meta, *partition))
+            .await
     }
 
+    /// Captures the live state, because the blocks of the last checkpoint may have been deleted.
     async fn get_current_snapshot(&mut self) -> io::Result<Option<RaftSnapshot>> {
-        // Captures the live state instead of reading a checkpoint, so that the snapshot always covers all purged
-        // entries.
-        let captured = self.applied.capture();
-        Ok(captured.last.is_some().then(|| raft_snapshot(captured)))
+        let applied = self.applied.clone();
+        let capture = move || {
+            let mut state = applied.lock();
+            state.last?;
+            let captured = Arc::new(applied.capture(&mut state));
+            Some(state.snapshot(PartitionSnapshot::Outgoing(captured)))
+        };
+        self.applied.host.blocking.run(capture).await
     }
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for StateMachine {
     type SnapshotData = PartitionSnapshot;
 
+    /// Writes nothing, because an error would end the process. `Group` saves checkpoints, and purges only what they cover.
     async fn build_snapshot(&mut self) -> io::Result<RaftSnapshot> {
-        let applied = self.applied.clone();
-        let blocking = self.applied.host.blocking;
-        blocking
-            .run(move || {
-                let tiered = std::mem::take(&mut applied.lock().tiered);
-                applied.lock().origins.clear();
-                let captured = applied.capture();
-                applied.bytes_since_checkpoint.store(0, Ordering::Relaxed);
-                applied.save(&captured)?;
-                drop(tiered);
-                Ok(raft_snapshot(captured))
-            })
-            .await?
+        Ok(self.applied.lock().snapshot(PartitionSnapshot::Empty))
     }
 }

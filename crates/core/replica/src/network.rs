@@ -3,6 +3,8 @@
 //! AppendEntries requests use one stream per group and follower. Heartbeats, votes and leadership transfers are single
 //! calls. A snapshot is a series of calls on the bulk link, so that it does not delay other traffic.
 
+mod snapshot;
+
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
@@ -14,6 +16,7 @@ use futures::StreamExt as _;
 use levada_rpc::{CallError, Class, Peer, Peers};
 use levada_storage::blocks::{BlockId, BlockStore};
 use levada_types::{NodeId, PartitionId, ResourceId};
+use openraft::OptionalSend;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::impls::BasicNode;
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
@@ -21,7 +24,6 @@ use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
-use openraft::{OptionalSend, Snapshot};
 use prost::Message as _;
 
 use crate::codec::{self, Vote};
@@ -30,7 +32,7 @@ use crate::group::Events;
 use crate::host::Blocking;
 use crate::proto;
 use crate::session::{BatchingSlot, Session};
-use crate::snapshot::PartitionSnapshot;
+use crate::snapshot::{PartitionSnapshot, RaftSnapshot};
 
 /// The RPC method numbers that Raft uses.
 pub(crate) mod method {
@@ -57,19 +59,10 @@ pub(crate) mod error_code {
     pub(crate) const DISK_FULL: u32 = 105;
 }
 
-/// A snapshot chunk is sent once it reaches this size.
-const SNAPSHOT_CHUNK_BYTES: usize = 1024 * 1024;
-/// Timeout for one snapshot chunk. After a timeout the transfer is abandoned, and retried later.
-const SNAPSHOT_CALL_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// While the peer installs a snapshot, progress is reported at this interval, so that the leader does not remove the
-/// learner as stalled.
-const INSTALL_PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
-/// Delay before a snapshot is retried for a node with a full disk. Each attempt serializes the partition's state.
+/// Delay before a snapshot is retried for a node with a full disk.
 const DISK_FULL_RETRY_DELAY: Duration = Duration::from_secs(4);
 
 pub(crate) type RpcError = RPCError<TypeConfig>;
-type RaftSnapshot = openraft::type_config::alias::SnapshotOf<TypeConfig, PartitionSnapshot>;
 type BoxFuture<'a, T> = futures::future::BoxFuture<'a, T>;
 type BoxStream<'a, T> = futures::stream::BoxStream<'a, T>;
 
@@ -336,120 +329,6 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         } else {
             Err(RPCError::Network(NetworkError::from_string(reply.reason)))
         }
-    }
-}
-
-impl Connection {
-    async fn call_bulk<M: prost::Message + Default>(
-        &self,
-        method: u32,
-        body: impl prost::Message,
-    ) -> Result<M, RpcError> {
-        let reply = self
-            .call(
-                Class::Bulk,
-                method,
-                body.encode_to_vec().into(),
-                SNAPSHOT_CALL_TIMEOUT,
-            )
-            .await?;
-        codec::decode(reply, "snapshot reply").map_err(invalid_response)
-    }
-
-    async fn send_snapshot(
-        &self,
-        vote: Vote,
-        snapshot: RaftSnapshot,
-    ) -> Result<SnapshotResponse<TypeConfig>, RpcError> {
-        let Snapshot { meta, snapshot } = snapshot;
-        // The last log index serves as the transfer ID, because openraft sends a member one snapshot at a time.
-        let transfer = meta.last_log_id.map_or(0, |id| id.index);
-        let begin = proto::SnapshotBegin {
-            transfer,
-            vote: Some(codec::vote_to_proto(&vote)),
-            last: meta.last_log_id.as_ref().map(codec::log_id_to_proto),
-            membership: Some(codec::stored_membership_to_proto(&meta.last_membership)),
-            blocks: snapshot.blocks.iter().map(block_name).collect(),
-            to: self.target,
-        };
-        let reply: proto::SnapshotBeginReply =
-            self.call_bulk(method::SNAPSHOT_BEGIN, begin).await?;
-        let mut chunk = proto::SnapshotChunk {
-            transfer,
-            ..Default::default()
-        };
-        let mut bytes = 0;
-        for (key, value) in snapshot.rows {
-            bytes += key.len() + value.len();
-            chunk.rows.push(proto::Row { key, value });
-            self.send_if_full(&mut chunk, &mut bytes).await?;
-        }
-        for name in reply.missing {
-            let id = self.block_id(&name);
-            let blocks = self.blocks.clone();
-            let read = self.blocking.run(move || blocks.read_block(id)).await;
-            let records = match read {
-                Ok(Ok(records)) => records,
-                Ok(Err(error)) => {
-                    self.events.report_unreadable(id);
-                    return Err(RPCError::Network(NetworkError::new(&error)));
-                }
-                Err(error) => return Err(RPCError::Network(NetworkError::new(&error))),
-            };
-            bytes += records.iter().map(|(_, r)| r.len()).sum::<usize>();
-            let records = records
-                .iter()
-                .map(|(position, record)| proto::BlockRecord {
-                    position: *position,
-                    record: record.clone(),
-                })
-                .collect();
-            chunk.blocks.push(proto::Block {
-                name: Some(name),
-                records,
-            });
-            self.send_if_full(&mut chunk, &mut bytes).await?;
-        }
-        bytes = usize::MAX;
-        self.send_if_full(&mut chunk, &mut bytes).await?;
-        let mut install =
-            std::pin::pin!(self.call_bulk(method::SNAPSHOT_END, proto::SnapshotEnd { transfer }));
-        let reply: proto::SnapshotReply = loop {
-            if let Ok(reply) = tokio::time::timeout(INSTALL_PROGRESS_INTERVAL, &mut install).await {
-                break reply?;
-            }
-            self.snapshot_chunks_sent.fetch_add(1, Ordering::Relaxed);
-        };
-        Ok(SnapshotResponse::new(
-            codec::required_vote(reply.vote).map_err(invalid_response)?,
-        ))
-    }
-
-    async fn send_if_full(
-        &self,
-        chunk: &mut proto::SnapshotChunk,
-        bytes: &mut usize,
-    ) -> Result<(), RpcError> {
-        if *bytes < SNAPSHOT_CHUNK_BYTES {
-            return Ok(());
-        }
-        let transfer = chunk.transfer;
-        let full = std::mem::replace(
-            chunk,
-            proto::SnapshotChunk {
-                transfer,
-                ..Default::default()
-            },
-        );
-        *bytes = 0;
-        self.call_bulk::<proto::SnapshotBeginReply>(method::SNAPSHOT_CHUNK, full)
-            .await?;
-        self.snapshot_chunks_sent.fetch_add(1, Ordering::Relaxed);
-        Ok(())
-    }
-
-    fn block_id(&self, name: &proto::BlockName) -> BlockId {
-        block_id_from_proto(self.partition, name)
     }
 }
 

@@ -65,7 +65,7 @@ pub(crate) async fn restore_vote(
     };
     if !has_replica(partition, log) {
         // The process may have crashed before the removed replica's checkpoints were deleted.
-        checkpoints.remove(partition).map_err(io::Error::other)?;
+        checkpoints.remove(partition)?;
         let vote = vote.encode_to_vec().into();
         GroupLog::new(partition, log.clone())
             .put(StateKey::VOTE, vote)
@@ -132,7 +132,7 @@ pub(crate) async fn remove_replica(
     log.remove_partition(partition, Box::new(done));
     rx.await
         .unwrap_or_else(|_| Err(io::Error::other("the Raft log writer has stopped")))?;
-    checkpoints.remove(partition).map_err(io::Error::other)?;
+    checkpoints.remove(partition)?;
     blocks.retain(partition, &std::collections::BTreeSet::new());
     Ok(())
 }
@@ -161,7 +161,8 @@ mod tests {
         let open = |log: &str| LogStore::open(&dir.path().join(log), LogOptions::default());
         let log = Arc::new(open("log").unwrap());
         let blocks = BlockStore::open(&dir.path().join("blocks"), BlockOptions::default()).unwrap();
-        let checkpoints = CheckpointStore::open(&dir.path().join("checkpoints")).unwrap();
+        let checkpoints =
+            CheckpointStore::open(&dir.path().join("checkpoints"), Default::default()).unwrap();
         assert_eq!(
             restore_vote(PARTITION, &log, &checkpoints).await.unwrap(),
             None

@@ -11,6 +11,7 @@ use levada_types::{NodeId, PartitionId};
 use openraft::EntryPayload;
 
 use crate::codec::{self, Entry, LogId};
+use crate::machine::load_checkpoint;
 use crate::proto;
 
 /// Bytes of entries per read.
@@ -35,13 +36,11 @@ impl<'a> Replay<'a> {
         checkpoints: &CheckpointStore,
         id: PartitionId,
     ) -> io::Result<Option<Self>> {
-        let (mut state, mut applied) = (Partition::new(id), None);
-        let checkpoint = checkpoints.load_for_log(id, log.floor(id));
-        if let Some(checkpoint) = checkpoint.map_err(io::Error::other)? {
-            let meta: proto::CheckpointMeta = codec::decode(checkpoint.meta.opaque, "checkpoint")?;
-            applied = meta.last.as_ref().map(codec::log_id_from_proto);
-            state = Partition::restore(id, checkpoint.rows).map_err(io::Error::other)?;
-        }
+        let loaded = load_checkpoint(checkpoints, log, id)?;
+        let (state, applied) = loaded.map_or_else(
+            || (Partition::new(id), None),
+            |loaded| (loaded.state, loaded.last),
+        );
         let newest = match log.bounds(id) {
             Some((_, last)) => entries(log, id, last - 1)?.pop(),
             None => None,

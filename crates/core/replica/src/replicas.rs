@@ -1,7 +1,6 @@
 //! Opens, tracks and removes the Raft groups of a node.
 
 mod peer_requests;
-mod scrub;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -54,7 +53,7 @@ pub struct Replicas {
     dead: watch::Sender<BTreeSet<NodeId>>,
     /// Nodes that should not become leaders; see [`Replicas::set_ineligible_leaders`].
     ineligible_leaders: RwLock<BTreeSet<NodeId>>,
-    incoming: IncomingSnapshots,
+    incoming: Arc<IncomingSnapshots>,
     /// Limits the rate at which replicas are copied to this node.
     pub receive_limit: Arc<ReceiveLimit>,
 }
@@ -69,7 +68,7 @@ impl Replicas {
         checkpoints: Arc<CheckpointStore>,
         options: ReplicaOptions,
     ) -> Self {
-        let incoming = IncomingSnapshots::new(blocks.clone());
+        let incoming = Arc::new(IncomingSnapshots::new(blocks.clone(), checkpoints.clone()));
         Self {
             node,
             peers,
@@ -245,11 +244,6 @@ impl Replicas {
             .into_iter()
             .filter_map(|p| self.group(p))
             .collect()
-    }
-
-    /// Frees the unused disk space of the checkpoint store; see [`CheckpointStore::reclaim`]. Blocks the thread.
-    pub fn reclaim_checkpoints(&self) -> io::Result<()> {
-        self.checkpoints.reclaim()
     }
 
     /// This node's view of cluster time.

@@ -1,24 +1,65 @@
 //! Test harness that runs openraft's storage test suite against this crate's log store and state machine, plus one case
 //! that the suite omits.
 
+use std::io;
 use std::sync::Arc;
 
+use futures::Stream;
+use levada_engine::Partition;
 use levada_storage::log::LogEntry;
 use levada_storage::{BlockOptions, BlockStore, CheckpointStore, DataDir, LogOptions, LogStore};
 use levada_types::PartitionId;
 use openraft::entry::RaftEntry as _;
+use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::testing::log::{StoreBuilder, Suite};
 use openraft::{RaftLogReader as _, StorageError};
 use tempfile::TempDir;
 
-use crate::codec::Entry;
+use crate::codec::{Entry, LogId, RaftMembership};
 use crate::config::TypeConfig;
 use crate::group::Events;
 use crate::host::Host;
 use crate::log_store::GroupLog;
 use crate::machine::{AppliedState, StateMachine};
+use crate::snapshot::{PartitionSnapshot, RaftSnapshot, SnapshotMeta};
 
 struct Builder;
+
+/// The suite passes a snapshot straight from one machine to another. This adapter stands in for the transfer.
+struct SuiteMachine(StateMachine);
+
+impl RaftStateMachine<TypeConfig> for SuiteMachine {
+    type SnapshotData = PartitionSnapshot;
+    type SnapshotBuilder = StateMachine;
+
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, RaftMembership)> {
+        self.0.applied_state().await
+    }
+
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
+    where
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send,
+    {
+        self.0.apply(entries).await
+    }
+
+    async fn get_snapshot_builder(&mut self) -> StateMachine {
+        self.0.get_snapshot_builder().await
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        _: PartitionSnapshot,
+    ) -> io::Result<()> {
+        let received = PartitionSnapshot::Incoming(Box::new(Partition::new(PartitionId(3))));
+        self.0.install_snapshot(meta, received).await
+    }
+
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<RaftSnapshot>> {
+        self.0.get_current_snapshot().await
+    }
+}
 
 /// Owns the temporary directory for the duration of a test.
 struct TempDirGuard {
@@ -26,17 +67,17 @@ struct TempDirGuard {
     _temp: TempDir,
 }
 
-impl StoreBuilder<TypeConfig, GroupLog, StateMachine, TempDirGuard> for Builder {
+impl StoreBuilder<TypeConfig, GroupLog, SuiteMachine, TempDirGuard> for Builder {
     async fn build(
         &self,
-    ) -> Result<(TempDirGuard, GroupLog, StateMachine), StorageError<TypeConfig>> {
+    ) -> Result<(TempDirGuard, GroupLog, SuiteMachine), StorageError<TypeConfig>> {
         let temp = tempfile::tempdir().expect("a temporary directory");
         let dir = DataDir::open(&temp.path().join("data")).expect("a new data directory");
         let log = LogStore::open(&dir.log_path(), LogOptions::default()).expect("a new log");
         let blocks = BlockStore::open(&dir.blocks_path(), BlockOptions::default())
             .expect("a new block store");
-        let checkpoints =
-            CheckpointStore::open(&dir.checkpoints_path()).expect("a new checkpoint store");
+        let checkpoints = CheckpointStore::open(&dir.checkpoints_path(), Default::default())
+            .expect("a new checkpoint store");
         let (partition, log) = (PartitionId(3), Arc::new(log));
         let applied = AppliedState::load(
             partition,
@@ -54,7 +95,7 @@ impl StoreBuilder<TypeConfig, GroupLog, StateMachine, TempDirGuard> for Builder 
                 _temp: temp,
             },
             log,
-            StateMachine::new(Arc::new(applied)),
+            SuiteMachine(StateMachine::new(Arc::new(applied))),
         ))
     }
 }

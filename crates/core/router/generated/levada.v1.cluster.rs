@@ -462,67 +462,6 @@ pub struct AwaitReply {
     #[prost(uint32, tag = "1")]
     pub messages: u32,
 }
-/// Sent by the node that takes a backup to the leader of a partition of which it has no replica.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupRequest {
-    #[prost(oneof = "backup_request::Kind", tags = "1, 2, 3, 4")]
-    pub kind: ::core::option::Option<backup_request::Kind>,
-}
-/// Nested message and enum types in `BackupRequest`.
-pub mod backup_request {
-    #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum Kind {
-        #[prost(message, tag = "1")]
-        Watermarks(super::BackupWatermarks),
-        #[prost(message, tag = "2")]
-        Open(super::BackupOpen),
-        #[prost(message, tag = "3")]
-        Read(super::BackupRead),
-        #[prost(message, tag = "4")]
-        Close(super::BackupClose),
-    }
-}
-/// Version 0.4.0 sends this before a backup, and accepts an empty reply.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupWatermarks {}
-/// Version 0.4.0 needs `allows_gaps` to be true.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupOpen {
-    #[prost(uint64, optional, tag = "1")]
-    pub cut: ::core::option::Option<u64>,
-    #[prost(bool, tag = "2")]
-    pub allows_gaps: bool,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupRead {
-    #[prost(uint32, tag = "1")]
-    pub session: u32,
-    #[prost(uint64, tag = "2")]
-    pub rows_from: u64,
-    #[prost(uint64, tag = "3")]
-    pub blocks_from: u64,
-}
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupClose {
-    #[prost(uint32, tag = "1")]
-    pub session: u32,
-}
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct BackupReply {
-    /// the reason for a rejection; empty on success
-    #[prost(string, tag = "1")]
-    pub error: ::prost::alloc::string::String,
-    #[prost(uint32, tag = "2")]
-    pub session: u32,
-    #[prost(uint64, tag = "3")]
-    pub applied_index: u64,
-    #[prost(uint64, tag = "4")]
-    pub rows: u64,
-    #[prost(uint64, tag = "5")]
-    pub blocks: u64,
-    #[prost(bytes = "bytes", tag = "8")]
-    pub chunk: ::prost::bytes::Bytes,
-}
 /// Requests the statistics of these queues from a partition's leader. The reply is in the same order.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct QueueStatsRequest {

@@ -38,12 +38,13 @@ impl Router {
         self.shared.disk_full.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn space_pressure(&self) -> Pressure {
+    /// How urgently this node needs free disk space.
+    pub fn space_pressure(&self) -> Pressure {
         self.records().blocks.headroom().pressure
     }
 
     /// The free disk space that a compaction or a checkpoint may use, excluding the space that unwritten blocks need.
-    pub(crate) fn spare_bytes(&self) -> u64 {
+    pub fn spare_bytes(&self) -> u64 {
         let blocks = &self.records().blocks;
         let unwritten = blocks.unwritten_bytes() as u64;
         blocks.headroom().bytes.saturating_sub(unwritten)

@@ -29,8 +29,7 @@ pub const POLL_LEADERSHIP: u32 = 74;
 pub const RELEASE_REPLICA: u32 = 75;
 /// Waits until a queue has messages.
 pub const AWAIT_MESSAGES: u32 = 76;
-/// Runs one operation of a backup session on a member.
-pub const BACKUP: u32 = 77;
+// Versions up to 0.4.0 use 77 for full backups.
 /// Returns the statistics of queue partitions.
 pub const QUEUE_STATS: u32 = 78;
 /// Returns waiting messages without claiming them.

@@ -5,13 +5,12 @@ use bytes::Bytes;
 use levada_engine::read_proposal;
 use levada_replica::ProposeError;
 use levada_rpc::RemoteError;
-use levada_storage::blocks::BlockId;
 use levada_types::boxed;
 use prost::Message as _;
 
-use crate::method::{self, NO_REPLICA, NOT_LEADER, OUTCOME_UNKNOWN, UNREADABLE, malformed};
+use crate::method::{self, NO_REPLICA, NOT_LEADER, OUTCOME_UNKNOWN, malformed};
 use crate::proposer::{EncodedProposal, propose_at_leader};
-use crate::{PeerRequest, Router, leader_gossip, proto, scrub};
+use crate::{PeerRequest, Router, leader_gossip, proto};
 
 impl Router {
     /// Handles a request from another node, or from this node if it leads the partition.
@@ -23,8 +22,6 @@ impl Router {
         match peer_request.method {
             // The hot path: every send that arrives at a node other than the leader.
             method::PROPOSE => propose(self, peer_request).await,
-            method::FETCH_BLOCK => fetch_block(self, peer_request).await,
-            method::BLOCK_COUNTS => crate::full_disk::handle_block_counts(self, peer_request).await,
             method::CATCH_UP_CATALOG => catch_up_catalog(self).await,
             method::POLL_LEADERSHIP => {
                 leader_gossip::handle_leadership_request(self, peer_request.body).await
@@ -82,32 +79,4 @@ async fn catch_up_catalog(router: &Router) -> Result<Bytes, RemoteError> {
             format!("cannot reach a majority of the nodes: {error}"),
         )),
     }
-}
-
-/// Sends a block to a peer whose local block is damaged. Blocks have the same live records on every replica.
-async fn fetch_block(router: &Router, peer_request: PeerRequest) -> Result<Bytes, RemoteError> {
-    let request = proto::FetchBlockRequest::decode(peer_request.body).map_err(malformed)?;
-    let id = BlockId {
-        partition: peer_request.partition,
-        log: request.queue,
-        first: request.first,
-    };
-    let records = router.records();
-    let blocks = records.blocks.clone();
-    let read = records.blocking.run(move || blocks.read_block(id)).await;
-    let read = read.map_err(malformed)?;
-    let records = read.map_err(|error| {
-        // `UNREADABLE` tells the caller's scrubber that this replica's block is damaged too, so a retry cannot succeed.
-        let is_lost = scrub::is_damage(&error) && router.needs_block(id);
-        let code = if is_lost { UNREADABLE } else { NO_REPLICA };
-        RemoteError::new(code, error.to_string())
-    })?;
-    let records = records
-        .iter()
-        .map(|(position, record)| proto::StoredRecord {
-            position: *position,
-            record: record.clone(),
-        })
-        .collect();
-    Ok(proto::FetchBlockReply { records }.encode_to_vec().into())
 }

@@ -1,28 +1,33 @@
-//! Reads stored messages: from memory, from this node's disk, or from a peer if the block on disk is damaged. Blocks
-//! have the same live records on every replica, so a damaged one is replaced by the peer's.
+//! Reads stored messages: from memory, from this node's disk, or through [`BlockRepair`] if the block on disk is damaged.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
+use std::sync::atomic::AtomicBool;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
+use levada_engine::Location;
 use levada_engine::proto::Record;
-use levada_engine::{BlockRef, Location, Partition};
 use levada_replica::{Blocking, BlockingTask, Group, block_id};
-use levada_rpc::{CallError, Class, PeerState};
 use levada_storage::blocks::{BlockError, BlockId, BlockRecords, BlockStore};
 use levada_types::{NodeId, ResourceId, boxed};
 use prost::Message as _;
 
 use crate::compression::Decompressor;
-use crate::failed_reads::FailedReads;
 use crate::members::Members;
 use crate::tier::Tier;
-use crate::{method, proto};
 
-/// Timeout of fetching a block from a peer.
-const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
+/// Handles the blocks that a read cannot load from the local disk.
+pub trait BlockRepair: Send + Sync {
+    /// Returns the records of the block from another replica, if one has them, and replaces the local block.
+    fn restore_block<'a>(
+        &'a self,
+        records: &'a Records,
+        group: &'a Group,
+        id: BlockId,
+        error: &'a BlockError,
+    ) -> BoxFuture<'a, Option<Vec<(u64, Bytes)>>>;
+}
 
 /// Reads the messages of this node's replicas.
 pub struct Records {
@@ -36,8 +41,8 @@ pub struct Records {
     pub blocking: Blocking,
     /// The records of shards that have moved to an object store.
     pub tier: Arc<Tier>,
-    /// The blocks that no replica could read.
-    pub failed_reads: FailedReads,
+    /// Replaces unreadable blocks.
+    pub repair: Arc<dyn BlockRepair>,
     /// Set before a block is first replaced by a peer's, which may have been compacted for a later state.
     pub has_repaired_block: AtomicBool,
 }
@@ -47,20 +52,6 @@ pub struct BlockRead {
     /// The block's ID.
     pub id: BlockId,
     read: BlockingTask<Result<BlockRecords, BlockError>>,
-}
-
-/// Why no peer returned a block.
-pub struct FetchFailure {
-    /// Whether every peer has responded.
-    pub has_all_responses: bool,
-    /// Why a peer may still have a good copy; `None` if all have reported damage.
-    pub retry_reason: Option<String>,
-}
-
-/// Whether a replica refers to a block.
-pub(crate) fn refers_to(state: &Partition, id: BlockId) -> bool {
-    let (queue, first) = (ResourceId(id.log), id.first);
-    state.locate(queue, first) == Some(Location::Block(BlockRef { queue, first }))
 }
 
 impl Records {
@@ -131,7 +122,7 @@ impl Records {
                 None
             }
             Err(error) => {
-                let records = self.restore_block(group, id, &error).await?;
+                let records = self.repair.restore_block(self, group, id, &error).await?;
                 let found = records.into_iter().find(|(at, _)| *at == position);
                 found.map(|(_, record)| record)
             }
@@ -160,7 +151,11 @@ impl Records {
     ) -> Option<Vec<Bytes>> {
         let records = match block.read.result().await.ok()? {
             Ok(records) => records,
-            Err(error) => self.restore_block(group, block.id, &error).await?.into(),
+            Err(error) => self
+                .repair
+                .restore_block(self, group, block.id, &error)
+                .await?
+                .into(),
         };
         let start = records.partition_point(|(at, _)| *at < position);
         let records = records[start..].iter();
@@ -172,96 +167,5 @@ impl Records {
         for id in blocks {
             self.read_block_from(group, self.start_read(id), 0).await;
         }
-    }
-
-    /// Replaces an unreadable block with that of the first peer that can read it.
-    async fn restore_block(
-        &self,
-        group: &Group,
-        id: BlockId,
-        error: &BlockError,
-    ) -> Option<Vec<(u64, Bytes)>> {
-        let Ok(records) = self.fetch_from_peers(group, id).await else {
-            tracing::error!(%error, "failed to read a stored message from the local disk or from any peer");
-            if !error.is_out_of_descriptors() {
-                self.failed_reads.add(id);
-            }
-            return None;
-        };
-        if error.is_out_of_descriptors() {
-            tracing::warn!(%error, "read a data block from a peer's replica");
-        } else {
-            self.replace_block(group, id, records.clone());
-            tracing::warn!(%error, "repaired a data block from a peer's replica");
-        }
-        Some(records)
-    }
-
-    /// Stores a good copy of a block. Holds the replica's lock, so that a block that was removed meanwhile is skipped.
-    pub(crate) fn replace_block(&self, group: &Group, id: BlockId, records: Vec<(u64, Bytes)>) {
-        group.read(|state| {
-            if refers_to(state, id) {
-                self.has_repaired_block.store(true, Ordering::SeqCst);
-                self.blocks.put(id, records);
-            }
-        });
-    }
-
-    /// Fetches a block from the first other replica that can read it. Tries the nodes that are up first.
-    #[boxed]
-    pub async fn fetch_from_peers(
-        &self,
-        group: &Group,
-        id: BlockId,
-    ) -> Result<Vec<(u64, Bytes)>, FetchFailure> {
-        let status = group.status();
-        let replicas = status.voters.iter().chain(&status.learners).copied();
-        let mut nodes = Vec::from_iter(replicas.filter(|node| *node != self.node));
-        nodes.sort_by_cached_key(|node| self.members.state(*node) != Some(PeerState::Up));
-        let mut failure = FetchFailure {
-            has_all_responses: true,
-            retry_reason: None,
-        };
-        for node in nodes {
-            match self.fetch(node, id).await {
-                Ok(records) => return Ok(records),
-                Err(CallError::Remote(error)) if error.code == method::UNREADABLE => {}
-                Err(error) => {
-                    failure.has_all_responses &= matches!(error, CallError::Remote(_));
-                    failure.retry_reason =
-                        Some(format!("failed to fetch a copy from node {node}: {error}"));
-                }
-            }
-        }
-        Err(failure)
-    }
-
-    pub(crate) async fn fetch(
-        &self,
-        node: NodeId,
-        id: BlockId,
-    ) -> Result<Vec<(u64, Bytes)>, CallError> {
-        let peer = self.members.peer(node);
-        let peer = peer.ok_or(CallError::Unreachable { sent: false })?;
-        let request = proto::FetchBlockRequest {
-            queue: id.log,
-            first: id.first,
-        };
-        let body = request.encode_to_vec().into();
-        let reply = peer
-            .call(
-                Class::Bulk,
-                method::FETCH_BLOCK,
-                id.partition.0,
-                body,
-                FETCH_TIMEOUT,
-            )
-            .await;
-        let reply = proto::FetchBlockReply::decode(reply?).map_err(method::malformed)?;
-        Ok(reply
-            .records
-            .into_iter()
-            .map(|r| (r.position, r.record))
-            .collect())
     }
 }

@@ -151,8 +151,18 @@ impl PartitionRoute {
     pub fn serving_group(&self) -> Option<Arc<Group>> {
         let lags = self.catching_up.load(Ordering::Acquire)
             || self.stalled.load(Ordering::Acquire)
-            || self.paused.load(Ordering::Acquire);
+            || self.is_paused();
         self.group().filter(|group| !lags || group.is_leader())
+    }
+
+    /// Whether the local replica has stopped replicating for lack of space, and has not caught up since.
+    pub fn is_paused(&self) -> bool {
+        self.paused.load(Ordering::Acquire)
+    }
+
+    /// Lets a paused replica serve reads again. It must have caught up.
+    pub fn resume(&self) {
+        self.paused.store(false, Ordering::Release);
     }
 
     /// Sets whether the local replica's disk has stalled; see [`Self::serving_group`].

@@ -84,8 +84,6 @@ pub(crate) struct Shared {
     dropped: DropCounters,
     /// The disk is nearly full, so sends are rejected.
     pub(crate) disk_full: AtomicBool,
-    /// Whether the Raft log must be purged because a block was repaired: the damaged file may also be a log file.
-    pub(crate) must_purge_log: AtomicBool,
     /// The node is shutting down, and must not regain any leadership.
     shutting_down: AtomicBool,
     stop: CancellationToken,
@@ -118,7 +116,6 @@ impl Router {
             loads: Loads::default(),
             dropped: DropCounters::default(),
             disk_full: AtomicBool::new(false),
-            must_purge_log: AtomicBool::new(false),
             shutting_down: AtomicBool::new(false),
             stop: components.stop,
             tasks: TaskTracker::new(),

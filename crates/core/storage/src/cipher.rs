@@ -82,34 +82,19 @@ impl Cipher {
         self.decrypt_raw(*nonce, aad, ciphertext)
     }
 
-    /// Encrypts a checkpoint row deterministically, so that unchanged rows can be detected and need not be rewritten.
-    pub(crate) fn encrypt_row(
-        &self,
-        partition: u32,
-        (key, value): (&[u8], &[u8]),
-    ) -> (Bytes, Bytes) {
-        let aad = partition.to_le_bytes();
-        let encrypted_key = self.encrypt_raw(FIXED_NONCE, &aad, key);
-        let value = self.encrypt_raw(FIXED_NONCE, &[&aad, key].concat(), value);
-        (encrypted_key.into(), value.into())
+    /// Encrypts without a nonce, so that equal records have equal ciphertexts.
+    pub(crate) fn encrypt_deterministically(&self, aad: &[u8], record: &[u8]) -> Bytes {
+        self.encrypt_with_nonce(FIXED_NONCE, aad, record)
+            .slice(NONCE_BYTES..)
     }
 
-    /// Decrypts a row of a partition.
-    pub(crate) fn decrypt_row(
+    /// Decrypts the result of [`Self::encrypt_deterministically`].
+    pub(crate) fn decrypt_deterministically(
         &self,
-        partition: u32,
-        (key, value): (&[u8], &[u8]),
-    ) -> Result<(Bytes, Bytes), CipherError> {
-        let aad = partition.to_le_bytes();
-        let key = self.decrypt_raw(FIXED_NONCE, &aad, key)?;
-        let value = self.decrypt_raw(FIXED_NONCE, &[&aad, &key[..]].concat(), value)?;
-        Ok((key, value))
-    }
-
-    fn encrypt_raw(&self, nonce: [u8; NONCE_BYTES], aad: &[u8], record: &[u8]) -> Vec<u8> {
-        let payload = Payload { msg: record, aad };
-        let ciphertext = self.0.encrypt(&Nonce::from(nonce), payload);
-        ciphertext.expect("a record is smaller than the cipher's 64 GiB limit")
+        aad: &[u8],
+        ciphertext: &[u8],
+    ) -> Result<Bytes, CipherError> {
+        self.decrypt_raw(FIXED_NONCE, aad, ciphertext)
     }
 
     fn decrypt_raw(
@@ -163,15 +148,22 @@ mod tests {
     }
 
     #[test]
-    fn row_encryption_is_deterministic_and_bound_to_partition_and_key() {
+    fn deterministic_encryption_is_bound_to_its_associated_data() {
         let cipher = Cipher::new(&[7; KEY_BYTES]);
-        let row = (&b"key"[..], &b"value"[..]);
-        let (key, value) = cipher.encrypt_row(3, row);
-        assert_eq!(cipher.encrypt_row(3, row), (key.clone(), value.clone()));
-        let decrypted = cipher.decrypt_row(3, (&key, &value)).unwrap();
-        assert_eq!((&decrypted.0[..], &decrypted.1[..]), row);
-        assert_eq!(cipher.decrypt_row(4, (&key, &value)), Err(CipherError));
-        let other = cipher.encrypt_row(3, (b"kez", b"value"));
-        assert_eq!(cipher.decrypt_row(3, (&other.0, &value)), Err(CipherError));
+        let encrypted = cipher.encrypt_deterministically(b"here", b"value");
+        assert_eq!(
+            cipher.encrypt_deterministically(b"here", b"value"),
+            encrypted
+        );
+        assert_eq!(
+            cipher
+                .decrypt_deterministically(b"here", &encrypted)
+                .unwrap(),
+            &b"value"[..]
+        );
+        assert_eq!(
+            cipher.decrypt_deterministically(b"there", &encrypted),
+            Err(CipherError)
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! The file operations that the log and the blocks need, behind one small trait.
+//! The file operations that the log, the blocks and the checkpoints need, behind one small trait.
 //!
 //! Production uses [`RealDisk`], and tests substitute the `fault` module's disk. All I/O is positional, so readers and
 //! the writer can share a file.
@@ -42,6 +42,10 @@ pub trait Disk: Send + Sync {
     fn link(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Renames a file.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
+    /// Makes the entries of a directory durable.
+    fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        sync_dir(path)
+    }
 }
 
 /// The real file system.

@@ -10,13 +10,14 @@ use std::sync::Arc;
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
-use levada_types::PartitionId;
+use levada_types::rows::Changes;
 
 use crate::cipher::Cipher;
 use crate::disk::{remove_dir, sync_dir};
 use crate::log::StateKey;
 use crate::{
-    BlockError, BlockOptions, BlockStore, CheckpointStore, LogOptions, LogStore, Space, private,
+    BlockError, BlockOptions, BlockStore, CheckpointOptions, CheckpointStore, LogOptions, LogStore,
+    Space, private,
 };
 
 /// The subdirectory in which the encrypted copies are built.
@@ -176,20 +177,20 @@ fn copy_blocks(
 }
 
 fn copy_checkpoints(from: &Path, to: &Path, cipher: &Arc<Cipher>) -> io::Result<()> {
-    let old = CheckpointStore::open(from).map_err(io::Error::other)?;
-    let new = CheckpointStore::open(to).map_err(io::Error::other)?;
-    let new = new.with_cipher(Some(cipher.clone()));
-    let copy = |partition: PartitionId| {
-        let Some(found) = old.load(partition)? else {
-            return Ok(());
-        };
-        new.save(partition, found.meta, &found.rows).map(drop)
-    };
-    let partitions = old.partitions().map_err(io::Error::other)?;
-    partitions
-        .into_iter()
-        .try_for_each(copy)
-        .map_err(io::Error::other)
+    let old = CheckpointStore::open(from, CheckpointOptions::default())?;
+    let new = CheckpointStore::open(to, CheckpointOptions::with_cipher(Some(cipher.clone())))?;
+    for partition in old.partitions() {
+        if let Some(found) = old.get(partition)? {
+            let rows = found.pages.read_rows(|rows| rows.collect())?;
+            new.save(
+                partition,
+                found.meta.clone(),
+                &Changes::new(rows, Vec::new()),
+                u64::MAX,
+            )?;
+        }
+    }
+    Ok(())
 }
 
 #[cfg(test)]

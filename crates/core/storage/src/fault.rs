@@ -394,9 +394,14 @@ impl Disk for FaultDisk {
         let mut state = self.lock_if_powered()?;
         RealDisk.rename(from, to)?;
         if let Some(id) = state.paths.remove(from) {
-            state.paths.insert(to.to_owned(), id);
+            let replaced = state.paths.insert(to.to_owned(), id);
+            replaced.and_then(|id| state.files.remove(&id));
         }
         Ok(())
+    }
+
+    fn sync_dir(&self, _path: &Path) -> io::Result<()> {
+        self.lock_if_powered().map(drop)
     }
 }
 

@@ -19,8 +19,10 @@ use crate::log::{self, LogOpenError};
 use crate::master::{MasterKeyError, MasterKeys, WrappedKey};
 use crate::{encrypt, private, set_aside};
 
-/// The format version that this release writes. A newer one is rejected.
-pub const FORMAT_VERSION: u32 = 1;
+/// The newest format version, in which the checkpoints exist only as pages. A newer one is rejected.
+pub const FORMAT_VERSION: u32 = 2;
+/// The format version that 0.4.0 can open. A new directory has it too, because it may join a cluster during an upgrade.
+const ROLLBACK_FORMAT_VERSION: u32 = 1;
 /// A flag in the format version of an encrypted directory. Releases without encryption see a newer format, and reject
 /// it.
 const ENCRYPTED_FLAG: u32 = 1 << 16;
@@ -119,7 +121,7 @@ pub enum DataDirError {
 /// The contents of `node.json`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodeFile {
-    /// [`FORMAT_VERSION`] of the program that wrote it, and whether the directory is encrypted.
+    /// The directory's format version, and whether the directory is encrypted.
     pub format_version: u32,
     /// The node's id, never zero.
     pub node_id: u64,
@@ -317,6 +319,20 @@ impl DataDir {
         &self.node
     }
 
+    /// Whether version 0.4.0 must still be able to open the directory.
+    pub fn allows_rollback(&self) -> bool {
+        self.node.format_version & !ENCRYPTED_FLAG == ROLLBACK_FORMAT_VERSION
+    }
+
+    /// Raises the format version, so that earlier versions reject the directory.
+    pub fn end_rollback(&mut self) -> Result<(), DataDirError> {
+        let mut node = self.node.clone();
+        node.format_version = FORMAT_VERSION | (node.format_version & ENCRYPTED_FLAG);
+        write_node(&self.path.join(NODE_FILE), &node)?;
+        self.node = node;
+        Ok(())
+    }
+
     /// Stores the cluster and its members. A directory never changes its cluster.
     pub fn set_cluster(&mut self, cluster_id: u64, members: &str) -> Result<(), DataDirError> {
         if let Some(found) = self.node.cluster_id.filter(|&id| id != cluster_id) {
@@ -369,7 +385,6 @@ impl DataDir {
             source,
         };
         encrypt::clear(&self.path).map_err(failed)?;
-        remove_dir(&crate::checkpoint::scratch_dir(&self.checkpoints_path())).map_err(failed)?;
         for sub in [LOG_DIR, BLOCKS_DIR, CHECKPOINTS_DIR, SIGNING_DIR] {
             remove_dir(&self.path.join(sub)).map_err(failed)?;
         }
@@ -493,7 +508,7 @@ fn finish_quarantine(path: &Path) -> Result<(NodeFile, PathBuf), DataDirError> {
 /// Writes a `node.json` with a new node id.
 fn create_node(path: &Path) -> Result<NodeFile, DataDirError> {
     let node = NodeFile {
-        format_version: FORMAT_VERSION,
+        format_version: ROLLBACK_FORMAT_VERSION,
         node_id: rand::random_range(1..=u64::MAX),
         cluster_id: None,
         members: String::new(),

@@ -9,17 +9,17 @@
 //! - [`log`]: one group-committed log for all partitions;
 //! - [`blocks`]: immutable sequences of records in segment files, written in the background;
 //! - [`object`]: the layout of objects in tiered storage;
-//! - [`checkpoint`]: the last two sets of metadata rows of each partition;
+//! - [`checkpoint`]: each partition's state, as immutable pages;
 //! - [`cipher`] and [`master`]: optional encryption at rest, with a data key wrapped by a master key;
 //! - [`offline`]: read-only access to the directory of a stopped node;
 //! - [`space`]: free disk space;
 //! - [`WorkMode`]: whether a background thread or the caller writes;
-//! - [`disk`]: the file operations of the log and the blocks, as a trait for fault injection;
+//! - [`disk`]: the file operations of the three stores, as a trait for fault injection;
 //! - `fault` (feature `fault`): a disk that loses power, tears writes and flips bits.
 //!
 //! Invariants: every acknowledged write is on disk; every record has a checksum that is verified on every disk read; a
-//! failed write or sync aborts the process through [`FatalHook`], because the disk's contents are unknown after a
-//! failed fsync.
+//! failed write or sync of the log or the blocks aborts the process through [`FatalHook`], because the file's contents
+//! are unknown after a failed fsync. A failed checkpoint only discards its new files.
 
 pub mod blocks;
 pub mod checkpoint;
@@ -44,7 +44,7 @@ pub use blocks::{
     BlockError, BlockId, BlockOptions, BlockRecords, BlockStats, BlockStore, PinGuard,
 };
 pub use checkpoint::{
-    Checkpoint, CheckpointError, CheckpointMeta, CheckpointStore, CheckpointWriteStats, Generation,
+    Checkpoint, CheckpointError, CheckpointMeta, CheckpointOptions, CheckpointStore,
 };
 pub use cipher::Cipher;
 pub use fatal::{FatalHook, abort_process};

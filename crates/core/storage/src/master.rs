@@ -174,7 +174,7 @@ impl LocalKey {
     /// Creates a key from 32 bytes. Its name is a one-way fingerprint of them.
     pub fn new(key: &[u8; KEY_BYTES]) -> Self {
         let cipher = Cipher::new(key);
-        let (fingerprint, _) = cipher.encrypt_row(0, (b"levada master key", b""));
+        let fingerprint = cipher.encrypt_deterministically(&[0; 4], b"levada master key");
         let mut name = levada_types::hex(&fingerprint);
         name.truncate(KEY_NAME_HEX_DIGITS);
         Self { name, cipher }

@@ -1,6 +1,6 @@
 //! Reads the data directory of a stopped node without modifying it, for `levada recover`.
 //!
-//! raft-engine and sled write when they open a directory, so the log and the checkpoints are opened from temporary
+//! Opening the log or the checkpoints writes to their directories, so they are opened from temporary
 //! copies. The blocks, which are most of the data, are read in place.
 
 use std::fs::{File, TryLockError};
@@ -11,8 +11,9 @@ use std::sync::Arc;
 use crate::disk::RealDisk;
 use crate::identity::LOCK_FILE;
 use crate::{
-    BlockError, BlockId, BlockOptions, BlockRecords, BlockStore, CheckpointStore, Cipher, DataDir,
-    DataDirError, LogOpenError, LogOptions, LogStore, MasterKeys, NodeFile, WorkMode, private,
+    BlockError, BlockId, BlockOptions, BlockRecords, BlockStore, CheckpointOptions,
+    CheckpointStore, Cipher, DataDir, DataDirError, LogOpenError, LogOptions, LogStore, MasterKeys,
+    NodeFile, WorkMode, private,
 };
 
 /// A stopped node's directory. No node can start on it while this value exists.
@@ -114,11 +115,11 @@ impl OfflineDir {
             )),
             other => io::Error::other(other),
         })?;
-        let checkpoints = CheckpointStore::open(&checkpoints_copy).map_err(io::Error::other)?;
+        let checkpoint_options = CheckpointOptions::with_cipher(self.cipher.clone());
         Ok(OfflineStores {
             log,
             log_loss,
-            checkpoints: checkpoints.with_cipher(self.cipher.clone()),
+            checkpoints: CheckpointStore::open(&checkpoints_copy, checkpoint_options)?,
             blocks: BlockStore::open(&blocks, block_options)?,
         })
     }

@@ -39,15 +39,20 @@ pub(crate) fn check_system(dir: &Path) -> io::Result<()> {
 
 /// Waits until a store's lock file is free. sled and raft-engine report a held lock only as text.
 pub(crate) fn wait_until_unlocked(path: &Path) -> io::Result<()> {
-    let file = match File::open(path) {
-        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        file => file?,
-    };
+    match lock_file(path) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        // Unlock explicitly, because a child process that is starting may share the descriptor.
+        file => file?.unlock(),
+    }
+}
+
+/// Locks a file or a directory, after waiting briefly for its previous owner.
+pub(crate) fn lock_file(path: &Path) -> io::Result<File> {
+    let file = File::open(path)?;
     let deadline = Instant::now() + LOCK_TIMEOUT;
     loop {
         match file.try_lock() {
-            // Unlock explicitly, because a child process that is starting may share the descriptor.
-            Ok(()) => return file.unlock(),
+            Ok(()) => return Ok(file),
             Err(TryLockError::Error(error)) => return Err(error),
             Err(TryLockError::WouldBlock) if Instant::now() < deadline => {
                 std::thread::sleep(LOCK_POLL_INTERVAL);

@@ -8,7 +8,6 @@
 pub mod alarms;
 pub mod applications;
 pub mod auth;
-pub mod backup;
 pub mod cluster;
 pub mod common;
 pub mod doctor;

@@ -16,6 +16,7 @@ pub mod names;
 pub mod number;
 mod opaque;
 mod rate_limiter;
+pub mod rows;
 mod scoped_name;
 mod span;
 pub mod text_file;

@@ -390,12 +390,12 @@ mod tests {
         };
         use AdminCallers::{All, Loopback};
         for (requested, name, token, callers) in [
-            (Some("right"), "backup/begin", "right", All),
-            (Some("right"), "backup/begin", "wrong", Loopback),
-            (Some("right"), "backup/begin", "", Loopback),
-            (Some("right"), "backup/begin", "right and more", Loopback),
+            (Some("right"), "backup/start", "right", All),
+            (Some("right"), "backup/start", "wrong", Loopback),
+            (Some("right"), "backup/start", "", Loopback),
+            (Some("right"), "backup/start", "right and more", Loopback),
             (Some("right"), "cluster/remove", "right", Loopback),
-            (None, "backup/begin", "", Loopback),
+            (None, "backup/start", "", Loopback),
         ] {
             assert_eq!(
                 allowed_callers(&options(requested), name, &sent(token)),

@@ -1,4 +1,4 @@
-//! The admin operations of incremental backups, and the metrics of all backups.
+//! The admin operations and the metrics of backups.
 
 pub(crate) mod secrets;
 

@@ -4,9 +4,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::OptionFuture;
 use levada_admin_model::node_names::NodeNames;
-use levada_admin_model::{backup, cluster, report};
+use levada_admin_model::{cluster, report};
 use levada_cluster::master::MasterKeys;
 use levada_cluster::{ClusterReport, NodeReport, OperationError, Operator, PartitionReport};
 use levada_gateway::{AdminResponse, Operation};
@@ -30,15 +29,7 @@ struct Request {
     node: Option<String>,
     address: Option<String>,
     count: Option<u32>,
-    session: Option<u32>,
     cancel: bool,
-    /// Sent by backup commands, for nodes of version 0.4.0.
-    #[serde(rename = "with_cut")]
-    _with_cut: bool,
-    allows_secrets: bool,
-    cut: Option<u64>,
-    rows_from: Option<usize>,
-    blocks_from: Option<usize>,
 }
 
 /// Executes the operation `name`, if the node has joined its cluster.
@@ -68,12 +59,6 @@ pub(crate) fn operate(
                 );
             }
         };
-        if name == "backup/read" {
-            return read(&operator, &request).await;
-        }
-        if name == "backup/begin" {
-            return begin_backup(&operator, &host, &status, master_keys, &request).await;
-        }
         let names = NodeNames::new(status.members.iter().map(|m| (m.node, &m.peer_address)));
         for node in [&mut request.node, &mut request.to].into_iter().flatten() {
             *node = names.resolve(node).to_owned();
@@ -93,60 +78,6 @@ pub(crate) fn operate(
             }
             None => AdminResponse::failed(404, &format!("unknown admin operation {name}")),
         }
-    })
-}
-
-async fn begin_backup(
-    operator: &Operator,
-    host: &Host,
-    status: &ClusterStatus,
-    master_keys: Option<MasterKeys>,
-    request: &Request,
-) -> AdminResponse {
-    let is_plaintext = master_keys.is_none() && !request.allows_secrets;
-    // Before the cut, which pauses writes and can evict the cut of another backup.
-    if is_plaintext && let Some(error) = backups::secrets::reject_if_stored(host).await {
-        return error;
-    }
-    let partitions = match operator.backup_partitions().await {
-        Ok(ids) => ids.into_iter().map(|id| (id, backup::Transfers::default())),
-        Err(e) => return AdminResponse::failed(status_of(&e), &e.to_string()),
-    };
-    let encryption = match OptionFuture::from(master_keys.map(backup_key))
-        .await
-        .transpose()
-    {
-        Ok(key) => key,
-        Err(why) => return AdminResponse::failed(503, &why),
-    };
-    let begin = operator.backup_cut().await.map(|cut| backup::Begin {
-        cluster: format!("{:016x}", status.cluster),
-        partitions: partitions.collect(),
-        cut,
-        encryption,
-    });
-    // A secret may have been stored just before the cut.
-    if is_plaintext && let Some(error) = backups::secrets::reject_if_stored(host).await {
-        return error;
-    }
-    match begin {
-        Ok(begin) => AdminResponse::json(200, &json!(begin)),
-        Err(e) => AdminResponse::failed(status_of(&e), &e.to_string()),
-    }
-}
-
-/// Creates a backup key: in plaintext for the writer, and wrapped for a restore.
-async fn backup_key(keys: MasterKeys) -> Result<backup::DataKey, String> {
-    let created = tokio::task::spawn_blocking(move || keys.generate()).await;
-    let (key, wrapped) = created
-        .map_err(|e| e.to_string())?
-        .map_err(|e| e.to_string())?;
-    Ok(backup::DataKey {
-        key: levada_types::hex(&key[..]),
-        wrapped: backup::WrappedKey {
-            master: wrapped.master,
-            key: wrapped.key,
-        },
     })
 }
 
@@ -221,48 +152,11 @@ async fn run(
                 operator.finalize_upgrade().await?;
                 upgrade_status().await
             }
-            "backup/open" => {
-                let partition = request.partition.ok_or_else(|| missing("a partition"))?;
-                let cut = request
-                    .cut
-                    .ok_or_else(|| missing("a cut; upgrade `levada backup`"))?;
-                let opened = operator.backup_open(PartitionId(partition), cut).await?;
-                json!(backup::Session {
-                    id: opened.session,
-                    applied_index: opened.applied_index,
-                    rows: opened.rows,
-                    blocks: opened.blocks,
-                    transfers: backup::Transfers::default()
-                })
-            }
-            "backup/close" => {
-                operator
-                    .backup_close(request.session.ok_or_else(|| missing("a session"))?)
-                    .await;
-                json!({})
-            }
             "report" => json!(report(operator, &operator.report().await)),
             _ => return Ok(None),
         }))
     };
     result.await.transpose()
-}
-
-/// Returns a chunk of a backup as raw bytes.
-async fn read(operator: &Operator, request: &Request) -> AdminResponse {
-    let chunk = operator.backup_read(
-        request.session.unwrap_or(0),
-        request.rows_from.unwrap_or(0),
-        request.blocks_from.unwrap_or(0),
-    );
-    match chunk.await {
-        Ok(chunk) => AdminResponse {
-            status: 200,
-            content_type: "application/octet-stream",
-            body: chunk.0,
-        },
-        Err(e) => AdminResponse::failed(status_of(&e), &e.to_string()),
-    }
 }
 
 /// Converts the members' reports to the admin API's document.

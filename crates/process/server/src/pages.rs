@@ -234,10 +234,10 @@ impl Admin for Pages {
             ));
         }
         if name == "scrub/status" {
-            return Box::pin(scrub::status(self.with_node(Node::broker), None));
+            return Box::pin(scrub::status(self.with_node(Node::maintenance), None));
         }
         if name == "scrub/start" {
-            return Box::pin(scrub::start(self.with_node(Node::broker), body));
+            return Box::pin(scrub::start(self.with_node(Node::maintenance), body));
         }
         if name == "tiering/status" {
             return Box::pin(tiering::status(self.with_node(Node::broker)));
@@ -290,6 +290,7 @@ impl Admin for Pages {
             stats: node.stats(),
             backups: crate::backups::last(&node.operator()),
             broker: node.broker(),
+            maintenance: node.maintenance(),
             certificates: self.certificates.get().cloned().unwrap_or_default(),
             auth,
         });

@@ -21,6 +21,7 @@ pub(crate) struct NodeMetrics {
     pub(crate) stats: NodeStats,
     pub(crate) backups: Vec<LastBackup>,
     pub(crate) broker: Broker,
+    pub(crate) maintenance: levada_node::Maintenance,
     pub(crate) certificates: Certificates,
     /// The effective auth mode.
     pub(crate) auth: AuthMode,
@@ -100,7 +101,7 @@ pub(crate) fn page(
         write_dropped(&mut page, node);
         write_task_failures(&mut page, &node.broker);
         crate::tiering::write_metrics(&mut page, &node.broker);
-        crate::scrub::write_metrics(&mut page, &node.broker);
+        crate::scrub::write_metrics(&mut page, &node.maintenance);
         write_partitions(&mut page, &node.status);
         crate::backups::write_metrics(&mut page, &node.backups);
         node.certificates.write_metrics(&mut page);
@@ -486,6 +487,18 @@ fn write_disk(page: &mut Page, stats: &NodeStats) {
         "gauge",
         "Size of the segment files that store message payloads, in bytes",
         stats.segment_disk_bytes,
+    );
+    page.single(
+        "levada_checkpoint_bytes",
+        "gauge",
+        "Size of the page files of the checkpoints, in bytes",
+        stats.checkpoint_disk_bytes,
+    );
+    page.single(
+        "levada_checkpoints_failing",
+        "gauge",
+        "Partitions whose last checkpoint on this node has failed",
+        stats.failed_checkpoints,
     );
     summary(
         page,

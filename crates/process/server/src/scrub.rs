@@ -1,17 +1,16 @@
 //! The admin routes and metrics of the scrubbers.
 
 use bytes::Bytes;
-use levada_admin_model::node_names::NodeNames;
 use levada_admin_model::scrub::{Condition, Scrubber, StartScrub};
-use levada_broker::Broker;
 use levada_gateway::AdminResponse;
 use levada_host::prometheus::Page;
+use levada_node::Maintenance;
 use serde_json::json;
 
 /// Handles `scrub/start`.
-pub(crate) async fn start(broker: Option<Broker>, body: Bytes) -> AdminResponse {
+pub(crate) async fn start(maintenance: Option<Maintenance>, body: Bytes) -> AdminResponse {
     match serde_json::from_slice(&body) {
-        Ok(request) => status(broker, Some(request)).await,
+        Ok(request) => status(maintenance, Some(request)).await,
         Err(error) => AdminResponse::failed(
             400,
             &format!("invalid request body for scrub/start: {error}"),
@@ -20,20 +19,18 @@ pub(crate) async fn start(broker: Option<Broker>, body: Bytes) -> AdminResponse 
 }
 
 /// Handles `scrub/status`.
-pub(crate) async fn status(broker: Option<Broker>, start: Option<StartScrub>) -> AdminResponse {
-    let Some(broker) = broker else {
+pub(crate) async fn status(
+    maintenance: Option<Maintenance>,
+    start: Option<StartScrub>,
+) -> AdminResponse {
+    let Some(maintenance) = maintenance else {
         return AdminResponse::no_cluster_yet();
     };
-    let names = NodeNames::new(broker.peer_addresses());
-    let mut scrub = broker.scrub_on_all_members(start).await;
-    for node in &mut scrub.nodes {
-        node.name = names.get(&node.node).map(Into::into);
-    }
-    AdminResponse::json(200, &json!(scrub))
+    AdminResponse::json(200, &json!(maintenance.scrub_on_all_members(start).await))
 }
 
-pub(crate) fn write_metrics(page: &mut Page, broker: &Broker) {
-    let node = broker.scrub(None);
+pub(crate) fn write_metrics(page: &mut Page, maintenance: &Maintenance) {
+    let node = maintenance.scrub(None);
     let mut family = |name: &str, kind: &str, help: &str, value: fn(&Scrubber) -> u64| {
         page.family(name, kind, help);
         for (target, scrubber) in node.scrubbers() {
@@ -67,7 +64,7 @@ pub(crate) fn write_metrics(page: &mut Page, broker: &Broker) {
     family(
         "levada_scrub_repairs_total",
         "counter",
-        "Damaged blocks, tiered objects and checkpoint databases that the scrubber has repaired",
+        "Damaged blocks, tiered objects and checkpoints that the scrubber has repaired",
         |scrubber| scrubber.repaired_total,
     );
     let name = "levada_scrub_findings";

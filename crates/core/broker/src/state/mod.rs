@@ -7,7 +7,6 @@ pub(crate) mod metric_samples;
 pub(crate) mod peer_handlers;
 pub(crate) mod queues;
 pub(crate) mod row_cache;
-pub(crate) mod scrub;
 pub(crate) mod shutdown;
 pub(crate) mod streams;
 pub(crate) mod tiering;
@@ -34,7 +33,6 @@ pub struct State {
     pub(crate) streams: streams::State,
     pub(crate) tables: RowCache<ScopedName, Table>,
     pub(crate) tiering: tiering::State,
-    pub(crate) scrub: scrub::State,
     pub(crate) topics: topics::State,
     pub(crate) owner_handlers: Arc<OwnerHandlers>,
     pub(crate) listeners: Listeners,

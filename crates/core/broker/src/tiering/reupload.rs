@@ -7,8 +7,9 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use levada_engine::BlockRef;
 use levada_engine::proto::TieredObject;
+use levada_maintenance::fetch_from_peers;
+use levada_maintenance::scrub::{BlockId, Verdict};
 use levada_replica::{Group, block_id};
-use levada_router::scrub::{BlockId, Verdict};
 use levada_router::tier::{self, TierError};
 use levada_router::{PeerRequest, method};
 use levada_rpc::RemoteError;
@@ -106,7 +107,7 @@ async fn read_from_any_replica(
     if let Ok(Ok(block)) = reader.blocking.run(move || blocks.read_block(id)).await {
         return Ok(Some(block.to_vec()));
     }
-    match reader.fetch_from_peers(group, id).await {
+    match fetch_from_peers(reader, group, id).await {
         Ok(block) => Ok(Some(block)),
         Err(fetch_error) if fetch_error.has_all_responses => Ok(None),
         Err(_) => Err("a replica that may have a copy is unreachable".to_owned()),

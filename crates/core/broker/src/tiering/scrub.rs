@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use levada_engine::proto::{TieredObject, ValueWrite};
-use levada_router::scrub::Verdict;
+use levada_maintenance::Maintenance;
+use levada_maintenance::scrub::{ScrubItem, ScrubSchedule, ScrubTarget, Verdict};
 use levada_router::tier::{StoreError, TierError};
 use levada_router::{PeerRequest, Router, method};
 use levada_rpc::RemoteError;
@@ -18,8 +19,6 @@ use tokio::time::sleep;
 use super::timing::RETRY_DELAY;
 use super::{marker, reupload};
 use crate::broker::Broker;
-use crate::scrub::{ScrubSchedule, ScrubTarget, run};
-use crate::state::scrub::progress::ScrubItem;
 
 /// The error while the cluster's marker object is unreadable. Objects are not checked then, because a missing one may
 /// only mean that the node has the wrong bucket.
@@ -64,11 +63,11 @@ pub(super) async fn handle_find_object(
 
 /// Verifies tiered objects whenever this node leads the catalog, until the node stops. Returns immediately if tiered
 /// storage is not configured.
-pub async fn scrub_tiered(broker: Broker, schedule: ScrubSchedule) {
+pub async fn scrub_tiered(broker: Broker, maintenance: Maintenance, schedule: ScrubSchedule) {
     if broker.router.records().tier.options.is_none() {
         return;
     }
-    broker.state.scrub.is_tiered_enabled.store(true, Relaxed);
+    maintenance.enable_tiered_scrub();
     broker.wait_cluster_created().await;
     let catalog = broker.router.catalog().group();
     loop {
@@ -76,12 +75,12 @@ pub async fn scrub_tiered(broker: Broker, schedule: ScrubSchedule) {
         tokio::select! {
             biased;
             _ = catalog.leader_changed(leader) => {}
-            () = scrub_as_leader(&broker, schedule), if leader == Some(broker.node()) => {}
+            () = scrub_as_leader(&broker, &maintenance, schedule), if leader == Some(broker.node()) => {}
         }
     }
 }
 
-async fn scrub_as_leader(broker: &Broker, schedule: ScrubSchedule) {
+async fn scrub_as_leader(broker: &Broker, maintenance: &Maintenance, schedule: ScrubSchedule) {
     while broker.catch_up_catalog().await.is_err() {
         sleep(RETRY_DELAY).await;
     }
@@ -91,8 +90,9 @@ async fn scrub_as_leader(broker: &Broker, schedule: ScrubSchedule) {
         shard_end: None,
     };
     let stored = broker.value(marker::MARKER_KIND, &objects.name);
-    let (shared, stored) = (&broker.state.scrub.tiered, stored.map(|(value, _)| value));
-    run(broker, shared, schedule, objects, stored).await;
+    maintenance
+        .scrub_tiered(schedule, objects, stored.map(|(value, _)| value))
+        .await;
 }
 
 struct TieredTarget<'a> {

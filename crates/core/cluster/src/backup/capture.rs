@@ -2,30 +2,12 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use levada_replica::{CutPoint, FrozenState, Group};
 use levada_router::{REQUEST_TIMEOUT, Router};
 
 use super::payloads::{Payloads, StoreOutage};
 use crate::Cluster;
 use crate::operations::OperationError;
-
-/// A partition snapshot that was opened for a backup.
-#[derive(Clone, Debug)]
-pub struct OpenedSnapshot {
-    /// The session ID for subsequent requests.
-    pub session: u32,
-    /// The index of the last log entry that the snapshot contains.
-    pub applied_index: u64,
-    /// The number of rows in the snapshot.
-    pub rows: usize,
-    /// The number of payload blocks in the snapshot.
-    pub blocks: usize,
-}
-
-/// One chunk of a partition snapshot: rows followed by blocks, encoded as a `SnapshotChunk`.
-#[derive(Clone, Debug)]
-pub struct Chunk(pub Bytes);
 
 /// The state of a local replica that a backup is about to read.
 pub(super) struct Capture {
@@ -53,7 +35,7 @@ impl Capture {
         self.point.index
     }
 
-    /// Serializes the selected partition state. An unreadable object in tiered storage is recorded as
+    /// Captures the selected partition state. An unreadable object in tiered storage is recorded as
     /// missing (a gap) and does not fail the backup.
     pub(super) async fn freeze(
         &self,

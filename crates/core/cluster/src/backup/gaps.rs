@@ -1,7 +1,7 @@
 //! Tracks a backup's gaps: the objects in tiered storage that it could not read.
 
 use levada_replica::proto::Block;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 
 use super::payloads::gap_reason;
 
@@ -9,7 +9,7 @@ use super::payloads::gap_reason;
 const GAP_REASONS_MAX: usize = 5;
 
 /// Counts the tiered objects of one partition that a backup could not read.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 pub struct Gaps {
     /// The number of tiered objects that could not be read.
     pub count: u64,

@@ -16,11 +16,12 @@ use levada_replica::{block_id, write_restored_partition};
 use levada_storage::blocks::BlockId;
 use levada_storage::disk::remove_dir;
 use levada_storage::{
-    BlockOptions, BlockStore, CheckpointStore, DataDir, LogOptions, LogStore, MasterKeys,
+    BlockOptions, BlockStore, CheckpointOptions, CheckpointStore, DataDir, LogOptions, LogStore,
+    MasterKeys,
 };
 use levada_types::{NodeId, PartitionId};
 
-use super::files::BackupError;
+use super::BackupError;
 use crate::stored_membership::Membership;
 
 /// The subdirectory in which the new directory is built.
@@ -92,9 +93,11 @@ impl NewCluster {
         let cipher = data.cipher().cloned();
         let log = LogStore::open(&data.log_path(), LogOptions::with_cipher(cipher.clone()))
             .map_err(failed)?;
-        let checkpoints = CheckpointStore::open(&data.checkpoints_path())
-            .map_err(failed)?
-            .with_cipher(cipher);
+        let checkpoints = CheckpointStore::open(
+            &data.checkpoints_path(),
+            CheckpointOptions::with_cipher(cipher),
+        )
+        .map_err(failed)?;
         let inconsistencies = Partition::reconcile(&mut self.partitions, self.is_cut);
         for (partition, sealed) in
             Partition::start_epoch(&mut self.partitions, levada_types::clock::wall())
@@ -116,8 +119,15 @@ impl NewCluster {
             }
             let (id, member) = (state.id(), (self.node, self.address.as_str()));
             let index = self.applied_indexes[&id];
-            write_restored_partition(member, id, index, state.snapshot(), &log, &checkpoints)
-                .map_err(BackupError::io(&self.dir))?;
+            write_restored_partition(
+                member,
+                id,
+                index,
+                &state.take_all_rows(),
+                &log,
+                &checkpoints,
+            )
+            .map_err(BackupError::io(&self.dir))?;
         }
         let membership = Membership {
             partitions: self.applied_indexes.len() as u32,

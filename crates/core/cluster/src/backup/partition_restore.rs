@@ -15,8 +15,8 @@ use levada_storage::{Cipher, MasterKeys, WrappedKey};
 use levada_types::{NodeId, PartitionId, ResourceId};
 use tokio::runtime::Handle;
 
+use super::BackupError;
 use super::Gaps;
-use super::files::BackupError;
 use super::new_cluster::{NewCluster, create_cluster, failed};
 use super::payloads::{PIECE_POSITION, gap_reason};
 

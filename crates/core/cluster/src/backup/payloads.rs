@@ -69,7 +69,7 @@ pub(super) struct Payloads {
 
 impl Payloads {
     pub(super) fn new(frozen: &Arc<FrozenState>, outage: StoreOutage) -> Self {
-        let blocks = frozen.blocks.iter().map(|block| PayloadId {
+        let blocks = frozen.state.blocks.iter().map(|block| PayloadId {
             log: block.log,
             first: block.first,
             piece: 0,
@@ -136,7 +136,13 @@ impl Payloads {
         let mut cached = self.state.lock().await;
         let (state, frozen, records) = (cached.take(), self.frozen.clone(), block.clone());
         let verify = move || {
-            let decode = || Partition::restore(id.partition, frozen.rows.clone());
+            let decode = || {
+                let restored = frozen
+                    .state
+                    .pages()?
+                    .read_rows(|rows| Partition::restore(id.partition, rows))?;
+                restored.map_err(std::io::Error::other)
+            };
             let mut state = state.map_or_else(decode, Ok).map_err(|e| e.to_string())?;
             verify_repaired_block(&mut state, id, &records).map(|()| state)
         };

@@ -13,7 +13,7 @@ use levada_storage::offline::{OfflineDir, OfflineStores};
 use levada_storage::{BlockError, BlockId, BlockRecords, MasterKeys, Space};
 use levada_types::PartitionId;
 
-use super::files::BackupError;
+use super::BackupError;
 use super::new_cluster::{NewCluster, create_cluster, failed};
 use super::recovery_report::{
     RecoveredPartition, RecoveryReport, ReplicaRole, describe_inconsistency, resources_in,

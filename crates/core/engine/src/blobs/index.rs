@@ -4,7 +4,7 @@
 //! writes, so they must not affect any result.
 //!
 //! Invariants: a page is not empty, is stored under its first key, and holds entries in key order. An entry is a key followed by an
-//! encoded [`Blob`] without that key, each with a length prefix. The rows of a snapshot have the same layout.
+//! encoded [`Blob`] without that key, each with a length prefix. Packed rows have the same layout.
 
 use std::collections::BTreeMap;
 use std::ops::{Bound, Range};
@@ -12,7 +12,7 @@ use std::ops::{Bound, Range};
 use prost::Message as _;
 
 use crate::proto::Blob;
-use crate::snapshot::{Reader, Writer};
+use crate::snapshot::{ChangeLog, Reader, Rows, Writer};
 
 /// Maximum size of an index page. It is small because each write copies a page. A larger page is split unless it has
 /// only one entry.
@@ -101,6 +101,8 @@ impl Page {
 #[derive(Default)]
 pub(super) struct Index {
     pages: BTreeMap<Box<str>, Page>,
+    len: usize,
+    changes: ChangeLog<Box<str>>,
 }
 
 impl Index {
@@ -125,9 +127,13 @@ impl Index {
             .skip(skipped)
     }
 
+    fn get(&self, key: &str) -> Option<Entry<'_>> {
+        let (_, page) = self.page_for(key)?;
+        page.entries().find(|entry| entry.key == key)
+    }
+
     pub(super) fn contains(&self, key: &str) -> bool {
-        self.page_for(key)
-            .is_some_and(|(_, page)| page.entries().any(|entry| entry.key == key))
+        self.get(key).is_some()
     }
 
     pub(super) fn last_key(&self) -> Option<&str> {
@@ -137,11 +143,26 @@ impl Index {
 
     /// Adds valid entries whose keys are in order, and greater than [`Self::last_key`].
     pub(super) fn append(&mut self, entries: &[u8]) {
-        self.insert_page(Page::new(entries.to_vec()));
+        let page = Page::new(entries.to_vec());
+        self.len += page.entries().count();
+        self.insert_page(page);
+    }
+
+    /// Writes one row for each changed blob.
+    pub(super) fn encode(&self, rows: &mut Rows) {
+        let changed = rows.changed_keys(&self.changes);
+        rows.retain_unchanged(&changed);
+        let write = |entry: Entry<'_>| rows.write(entry.key, |w| entry.write(w));
+        match changed.keys() {
+            Some(keys) => keys.filter_map(|key| self.get(key)).for_each(write),
+            None => self.iter_from("").for_each(write),
+        }
     }
 
     /// Adds a blob whose key is not in the index.
     pub(super) fn insert(&mut self, key: &str, blob: &Blob) {
+        self.changes.record(self.len, || key.into());
+        self.len += 1;
         let encoded = blob.encode_to_vec();
         let entry = Entry {
             key,
@@ -178,6 +199,8 @@ impl Index {
             }
         };
         self.replace_page(first_key.into(), page);
+        self.len -= 1;
+        self.changes.record(self.len, || key.into());
         Some(blob)
     }
 

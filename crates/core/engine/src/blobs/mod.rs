@@ -16,7 +16,7 @@ use self::positions::PositionSet;
 use crate::effects::Effects;
 use crate::log::Log;
 use crate::proto::{Blob, BlobChunk, BlobCondition, BlobPage, BlobWrite, ListBlobs, Record};
-use crate::snapshot::{QueueRows, Reader, RestoreError, Writer, decode};
+use crate::snapshot::{Reader, RestoreError, Rows, decode, list, single};
 
 /// The key prefix of blobs that were replaced or deleted, and are retained for their current readers.
 pub const RETIRED_PREFIX: &str = "~";
@@ -30,10 +30,6 @@ const BLOB_OVERHEAD_BYTES: usize = 128;
 const CHUNK_OVERHEAD_BYTES: usize = 64;
 /// A list response is truncated once it reaches this size.
 const LIST_BYTES_MAX: usize = 2 * 1024 * 1024;
-
-/// The target size of each snapshot row of the blob index. Small rows bound memory use, because sled's cache can exceed
-/// its limit by hundreds of pages, each of up to 16 rows (ADR 3).
-const INDEX_ROW_BYTES: usize = 2 * 1024;
 
 /// The section tags in the keys of a blob store's snapshot rows. These rows sort after the table's own rows.
 pub(crate) const SECTION_VERSION: u8 = 0x10;
@@ -288,18 +284,13 @@ impl Blobs {
 
     /// Writes the snapshot rows. A table that never had a blob gets none, so its snapshot matches those of earlier
     /// formats.
-    pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
+    pub(crate) fn encode(&self, rows: &mut Rows) {
         if self.last_version == 0 {
             return;
         }
-        let mut version = Writer::default();
-        version.u64(self.last_version);
-        rows.put(SECTION_VERSION, 0, version.finish());
-        let entries = self.index.iter_from("");
-        rows.put_all_in_rows_of(INDEX_ROW_BYTES, SECTION_BLOBS, entries, |writer, entry| {
-            entry.write(writer)
-        });
-        self.log.encode(&mut rows.with_section_offset(SECTION_LOG));
+        rows.write(single(SECTION_VERSION), |w| w.u64(self.last_version));
+        rows.within(list(SECTION_BLOBS), |rows| self.index.encode(rows));
+        self.log.encode(rows, SECTION_LOG);
     }
 
     /// Loads one snapshot row that [`Self::encode`] wrote.

@@ -176,7 +176,7 @@ fn recovery_with_a_compacted_block_removes_only_blobs_with_missing_chunks() {
 #[test]
 fn index_row_with_out_of_order_keys_is_rejected() {
     let row = |keys: &[&str]| {
-        let mut writer = Writer::default();
+        let mut writer = crate::snapshot::Writer::default();
         for key in keys {
             Entry { key, encoded: &[] }.write(&mut writer);
         }
@@ -215,9 +215,10 @@ proptest! {
         let mut original = partition();
         write(&mut original, Vec::new(), before);
         let mut restored = Partition::restore(original.id(), original.snapshot()).unwrap();
+        let before = restored.snapshot();
         write(&mut original, Vec::new(), after.clone());
         write(&mut restored, Vec::new(), after);
-        prop_assert_eq!(original.snapshot(), restored.snapshot());
+        prop_assert_eq!(original.snapshot(), crate::testing::check_changes(&mut restored, &before));
         prop_assert_eq!(original.blob_bytes(TABLE), restored.blob_bytes(TABLE));
     }
 

@@ -33,6 +33,7 @@ use levada_types::{PartitionId, QueueArn, ResourceId, Timestamp};
 use crate::effects::Effects;
 use crate::format::Format;
 use crate::proto;
+use crate::snapshot::TrackedMap;
 
 pub(crate) use attributes::is_fifo;
 pub use attributes::{RedrivePolicy, attribute, attribute_default, redrive_policy};
@@ -46,17 +47,17 @@ pub use values::{IAM_KIND_PREFIX, Value};
 /// The cluster's metadata, stored in partition 0.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Catalog {
-    queues: BTreeMap<u64, proto::QueueRow>,
+    queues: TrackedMap<u64, proto::QueueRow>,
     by_name: BTreeMap<Name, u64>,
     /// Source queues by the name of their redrive target, whether or not the target exists.
     by_redrive_target: BTreeMap<Name, BTreeSet<u64>>,
     /// Recently deleted queue names. `deleted_by_time` orders them for expiry.
-    deleted: BTreeMap<Name, Timestamp>,
+    deleted: TrackedMap<Name, Timestamp>,
     deleted_by_time: BTreeSet<(Timestamp, Name)>,
     /// The number of queues, shards, tables and topics stored in each partition.
     resource_counts: BTreeMap<u32, usize>,
     next_queue: u64,
-    move_tasks: BTreeMap<u64, proto::MoveTaskRow>,
+    move_tasks: TrackedMap<u64, proto::MoveTaskRow>,
     /// The move tasks of each source queue, oldest first; at most [`move_tasks::TASKS_RETAINED_MAX`].
     move_tasks_by_source: BTreeMap<u64, Vec<u64>>,
     next_move_task: u64,
@@ -71,14 +72,14 @@ pub struct Catalog {
 impl Default for Catalog {
     fn default() -> Self {
         Self {
-            queues: BTreeMap::new(),
+            queues: TrackedMap::default(),
             by_name: BTreeMap::new(),
             by_redrive_target: BTreeMap::new(),
-            deleted: BTreeMap::new(),
+            deleted: TrackedMap::default(),
             deleted_by_time: BTreeSet::new(),
             resource_counts: BTreeMap::new(),
             next_queue: 1,
-            move_tasks: BTreeMap::new(),
+            move_tasks: TrackedMap::default(),
             move_tasks_by_source: BTreeMap::new(),
             next_move_task: 1,
             members: members::Members::default(),

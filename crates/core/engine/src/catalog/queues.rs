@@ -267,7 +267,12 @@ impl Catalog {
         let is_destination = |task: &&mut proto::MoveTaskRow| {
             task.destination == queue && move_tasks::is_active(task)
         };
-        for task in self.move_tasks.values_mut().filter(is_destination) {
+        for task in self
+            .move_tasks
+            .all_mut()
+            .values_mut()
+            .filter(is_destination)
+        {
             task.set_status(proto::MoveTaskStatus::Failed);
             task.failure_reason = move_tasks::DESTINATION_DELETED.into();
             effects.catalog_other = true;

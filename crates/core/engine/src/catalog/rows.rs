@@ -10,87 +10,74 @@
 //! 'q' queue   u64 big-endian  QueueRow
 //! 's' stream  u64 big-endian  StreamRow
 //! 't' table   u64 big-endian  TableRow
-//! 'u' first   u64 big-endian  SubscriptionRows, batched to reduce the overhead per row
-//! 'v' kind 0 name             ValueRow
+//! 'u' first   u64 big-endian  SubscriptionRows
+//! 'v' kind, name              ValueRow
 //! ```
 //!
 //! Indexes are rebuilt from the rows, which are read in key order, so topics precede their subscriptions.
 
 use bytes::Bytes;
 use levada_types::Timestamp;
-use prost::Message;
 
 use super::{Catalog, Name};
 use crate::proto;
-use crate::snapshot::{ROW_BYTES, RestoreError, Rows, Table, decode};
+use crate::snapshot::{RestoreError, RowKey, Rows, decode};
+
+impl RowKey for Name {
+    fn append_to(&self, key: &mut Vec<u8>) {
+        self.0.append_to(key);
+    }
+}
 
 impl Catalog {
-    /// Writes the catalog's state as snapshot rows of `Table::Catalog`.
+    /// Writes the catalog's changed rows.
     pub(crate) fn encode(&self, rows: &mut Rows) {
-        for (kind, name, row) in self.values.rows() {
-            let key = [b"v", kind.as_bytes(), b"\0", name.as_bytes()].concat();
-            rows.put(Table::Catalog, &key, row.clone());
-        }
-        let mut put = |key: &[u8], value: Vec<u8>| rows.put(Table::Catalog, key, value);
-        for (name, deleted_at) in &self.deleted {
+        rows.put_map(b'd', &self.deleted, |rows, name, deleted_at| {
             let mut components = name.0.splitn(3, '/').map(str::to_owned);
             let mut next_component = || components.next().unwrap_or_default();
-            let (account, region, queue) = (next_component(), next_component(), next_component());
-            let deleted_at = deleted_at.as_millis();
             let row = proto::DeletedName {
-                account,
-                region,
-                name: queue,
-                deleted_at,
+                account: next_component(),
+                region: next_component(),
+                name: next_component(),
+                deleted_at: deleted_at.as_millis(),
             };
-            put(&[b"d", name.0.as_bytes()].concat(), row.encode_to_vec());
-        }
+            rows.put_message((), &row);
+        });
         let head = proto::CatalogHead {
             next_queue: self.next_queue,
             next_move_task: self.next_move_task,
             values_version: self.values.version,
             ..self.members.head()
         };
-        put(b"h", head.encode_to_vec());
-        let key = |prefix: &[u8], id: &u64| [prefix, &id.to_be_bytes()].concat();
-        self.move_tasks
-            .iter()
-            .for_each(|(id, row)| put(&key(b"m", id), row.encode_to_vec()));
-        self.members
-            .rows()
-            .for_each(|row| put(&key(b"n", &row.node), row.encode_to_vec()));
-        self.members.placement().rows().for_each(|row| {
-            let key = [b"p".as_slice(), &row.partition.to_be_bytes()].concat();
-            put(&key, row.encode_to_vec());
+        rows.put_message(b'h', &head);
+        rows.put_map(b'm', &self.move_tasks, |rows, _, row| {
+            rows.put_message((), row)
         });
-        self.queues
-            .iter()
-            .for_each(|(id, row)| put(&key(b"q", id), row.encode_to_vec()));
-        self.streams
-            .rows
-            .iter()
-            .for_each(|(id, row)| put(&key(b"s", id), row.encode_to_vec()));
-        self.tables
-            .rows
-            .iter()
-            .for_each(|(id, row)| put(&key(b"t", id), row.encode_to_vec()));
-        self.topics
-            .rows
-            .iter()
-            .for_each(|(id, topic)| put(&key(b"o", id), topic.row.encode_to_vec()));
-        let mut some = proto::SubscriptionRows::default();
-        let mut bytes = 0;
-        for (id, row) in &self.topics.subscriptions {
-            let row = row.to_row();
-            bytes += row.encoded_len();
-            some.rows.push(row);
-            if bytes >= ROW_BYTES || Some(id) == self.topics.subscriptions.keys().next_back() {
-                let first = some.rows.first().map_or(0, |row| row.subscription);
-                put(&key(b"u", &first), some.encode_to_vec());
-                some.rows.clear();
-                bytes = 0;
-            }
+        for row in self.members.rows() {
+            rows.put_message((b'n', row.node), row);
         }
+        rows.put_map(b'o', &self.topics.rows, |rows, _, topic| {
+            rows.put_message((), &topic.row)
+        });
+        for row in self.members.placement().rows() {
+            rows.put_message((b'p', row.partition), row);
+        }
+        rows.put_map(b'q', &self.queues, |rows, _, row| rows.put_message((), row));
+        rows.put_map(b's', &self.streams.rows, |rows, _, row| {
+            rows.put_message((), row)
+        });
+        rows.put_map(b't', &self.tables.rows, |rows, _, row| {
+            rows.put_message((), row)
+        });
+        rows.put_map(b'u', &self.topics.subscriptions, |rows, _, subscription| {
+            rows.put_message(
+                (),
+                &proto::SubscriptionRows {
+                    rows: vec![subscription.to_row()],
+                },
+            );
+        });
+        rows.within(b'v', |rows| self.values.encode(rows));
     }
 
     /// Loads one snapshot row into the catalog. `key` excludes the table prefix.

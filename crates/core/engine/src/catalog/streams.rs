@@ -11,11 +11,12 @@ use levada_types::{ResourceId, Timestamp};
 use super::{Catalog, Name, ids_after_name};
 use crate::effects::Effects;
 use crate::proto::{self, CatalogError, StreamQueueRow, StreamRow};
+use crate::snapshot::TrackedMap;
 
 /// Streams by ID and by name, and indexes of their shards and queues.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Streams {
-    pub(super) rows: BTreeMap<u64, StreamRow>,
+    pub(super) rows: TrackedMap<u64, StreamRow>,
     by_name: BTreeMap<Name, u64>,
     /// The stream ID for each shard log.
     logs: BTreeMap<u64, u64>,
@@ -193,6 +194,7 @@ impl Catalog {
         let shards = self
             .streams
             .rows
+            .all_mut()
             .values_mut()
             .flat_map(|row| &mut row.shards);
         for shard in shards.filter(|shard| shard.end == 0) {

@@ -11,11 +11,12 @@ use levada_types::{ResourceId, Timestamp};
 use super::{Catalog, Name, ids_after_name};
 use crate::effects::Effects;
 use crate::proto::{self, CatalogError, TableRow};
+use crate::snapshot::TrackedMap;
 
 /// Tables by ID and by name.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Tables {
-    pub(super) rows: BTreeMap<u64, TableRow>,
+    pub(super) rows: TrackedMap<u64, TableRow>,
     by_name: BTreeMap<Name, u64>,
 }
 

@@ -99,11 +99,11 @@ impl Harness {
 
     /// Restores a catalog from a snapshot of this one, loading the rows in reverse order.
     fn restored(&self) -> Catalog {
-        let mut rows = Rows::new(current_format());
+        let mut rows = Rows::new(crate::snapshot::Selection::Snapshot);
         self.catalog.encode(&mut rows);
         let mut catalog = Catalog::default();
         for (key, value) in rows.finish().iter().rev() {
-            catalog.load(&key[1..], value).unwrap();
+            catalog.load(key, value).unwrap();
         }
         catalog
     }

@@ -4,7 +4,6 @@
 //! Invariants: a write of several values is atomic; a version is never reused, even if a value is deleted and
 //! recreated.
 
-use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
@@ -15,6 +14,7 @@ use super::footprint::{CLUSTER_VALUE_KINDS, Footprint};
 use crate::effects::Effects;
 use crate::format::Format;
 use crate::proto::{self, CatalogError, ValueRow};
+use crate::snapshot::{Rows, TrackedMap};
 
 /// Maximum size of one value.
 const VALUE_BYTES_MAX: usize = 256 * 1024;
@@ -36,7 +36,7 @@ type Key = (Box<str>, Box<str>);
 /// The catalog's key-value store.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Values {
-    rows: BTreeMap<Key, Value>,
+    rows: TrackedMap<Key, Value>,
     bytes: usize,
     /// The version that was assigned to the most recent write of any value.
     pub(super) version: u64,
@@ -54,11 +54,8 @@ pub struct Value {
 }
 
 impl Values {
-    /// The kind, name and encoded row of each value, in order.
-    pub(super) fn rows(&self) -> impl Iterator<Item = (&str, &str, &Bytes)> {
-        self.rows
-            .iter()
-            .map(|((kind, name), value)| (&**kind, &**name, &value.row))
+    pub(super) fn encode(&self, rows: &mut Rows) {
+        rows.put_map((), &self.rows, |rows, _, value| rows.put((), &value.row));
     }
 }
 

@@ -4,17 +4,17 @@
 //! unchanged. The queue invalidates the attempt as soon as one of its messages is deleted, changed, expired or
 //! requeued, so there are never more attempts than claims.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use levada_types::{Timestamp, limits};
 
-use crate::snapshot::{Reader, RestoreError, Writer};
+use crate::snapshot::{Reader, RestoreError, Rows, TrackedMap, list};
 
 /// A hash of a `ReceiveRequestAttemptId`.
 pub(super) type AttemptKey = [u8; 16];
 
 #[derive(Clone, Debug)]
-pub(super) struct Attempt {
+struct Attempt {
     first_at: Timestamp,
     positions: Vec<u64>,
 }
@@ -22,7 +22,7 @@ pub(super) struct Attempt {
 /// The retryable receive attempts of one queue partition.
 #[derive(Debug, Default)]
 pub(super) struct Attempts {
-    by_key: BTreeMap<AttemptKey, Attempt>,
+    by_key: TrackedMap<AttemptKey, Attempt>,
     by_time: BTreeSet<(Timestamp, AttemptKey)>,
 }
 
@@ -67,7 +67,7 @@ impl Attempts {
     }
 
     pub(super) fn clear(&mut self) {
-        self.by_key.clear();
+        self.by_key.all_mut().clear();
         self.by_time.clear();
     }
 
@@ -77,20 +77,18 @@ impl Attempts {
         }
     }
 
-    /// Iterates over all receive attempts, for writing a snapshot.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&AttemptKey, &Attempt)> {
-        self.by_key.iter()
-    }
-
-    /// Writes one attempt to a snapshot row.
-    pub(super) fn write(w: &mut Writer, (key, attempt): (&AttemptKey, &Attempt)) {
-        w.bytes(key);
-        w.time(attempt.first_at);
-        w.u64(attempt.positions.len() as u64);
-        attempt
-            .positions
-            .iter()
-            .for_each(|position| w.u64(*position));
+    pub(super) fn encode(&self, rows: &mut Rows, section: u8) {
+        rows.put_map(list(section), &self.by_key, |rows, key, attempt| {
+            rows.write((), |w| {
+                w.bytes(key);
+                w.time(attempt.first_at);
+                w.u64(attempt.positions.len() as u64);
+                attempt
+                    .positions
+                    .iter()
+                    .for_each(|position| w.u64(*position));
+            });
+        });
     }
 
     /// Reads the next attempt from a snapshot row.

@@ -13,7 +13,7 @@ use hashbrown::HashTable;
 use levada_types::{Timestamp, limits};
 use sha2::{Digest, Sha256};
 
-use crate::snapshot::{Reader, RestoreError, Writer};
+use crate::snapshot::{Reader, RestoreError, Rows, UnchangedRange, list};
 use crate::transfer::{hash_group, hash_u64};
 
 /// A hash of a deduplication ID. It also covers the message group if the `DeduplicationScope` is `messageGroup`.
@@ -61,6 +61,7 @@ struct TimeBucket {
 pub(crate) struct Deduplication {
     /// In send order.
     entries: VecDeque<Entry>,
+    unchanged: UnchangedRange,
     /// The send times of `entries`, in the same order.
     buckets: VecDeque<TimeBucket>,
     /// The sequence numbers of the entries, truncated to 32 bits, which is enough to locate one.
@@ -92,7 +93,7 @@ impl Deduplication {
         group: &str,
         by_group: bool,
     ) -> Option<FirstSend> {
-        if by_group && self.has_group_hashes() {
+        if by_group && self.group_hash_count > 0 {
             let entry = self.find(&dedup_key(id, None)?)?;
             (entry.group_hash == nonzero_group_hash(group)).then_some(entry.first)
         } else if !by_group && self.group_hash_count < self.entries.len() {
@@ -100,15 +101,6 @@ impl Deduplication {
         } else {
             None
         }
-    }
-
-    pub(crate) fn has_group_hashes(&self) -> bool {
-        self.group_hash_count > 0
-    }
-
-    /// The message group hash of every entry (0 if it has none), in the order of [`Self::iter`].
-    pub(crate) fn group_hashes(&self) -> impl Iterator<Item = u64> {
-        self.entries.iter().map(|entry| entry.group_hash)
     }
 
     fn find(&self, key: &Key) -> Option<&Entry> {
@@ -202,23 +194,31 @@ impl Deduplication {
         )
     }
 
-    /// Iterates over all deduplication entries in send order, for writing a snapshot.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (Timestamp, &Key, &FirstSend)> {
-        let times = self
-            .buckets
-            .iter()
-            .flat_map(|m| std::iter::repeat_n(m.at, m.sends));
-        times
-            .zip(&self.entries)
-            .map(|(at, entry)| (at, &entry.key, &entry.first))
-    }
-
-    /// Writes one entry to a snapshot row.
-    pub(crate) fn write(w: &mut Writer, (at, key, first): (Timestamp, &Key, &FirstSend)) {
-        w.time(at);
-        w.bytes(key);
-        w.u64(first.position);
-        w.bytes(&first.message_id);
+    /// Writes one row for each new entry, keyed by the position of its message.
+    pub(crate) fn encode(&self, rows: &mut Rows, section: u8) {
+        let position = |entry: &Entry| entry.first.position;
+        let extent = self.entries.front().map_or(0, position)
+            ..self.entries.back().map_or(0, |last| position(last) + 1);
+        rows.put_sequence(list(section), &self.unchanged, extent, |rows, changed| {
+            // Iterate backwards, because entries are added only at the end.
+            let times = self
+                .buckets
+                .iter()
+                .rev()
+                .flat_map(|bucket| std::iter::repeat_n(bucket.at, bucket.sends));
+            let newest_first = times.zip(self.entries.iter().rev());
+            for (at, entry) in
+                newest_first.take_while(|(_, entry)| changed.contains(&position(entry)))
+            {
+                rows.write(position(entry), |w| {
+                    w.u64(entry.group_hash);
+                    w.time(at);
+                    w.bytes(&entry.key);
+                    w.u64(entry.first.position);
+                    w.bytes(&entry.first.message_id);
+                });
+            }
+        });
     }
 
     /// Reads the next entry from a snapshot row.
@@ -294,11 +294,11 @@ mod tests {
             assert!(oldest == 0 || table.first(&key(oldest - 1)).is_none());
             assert_eq!(table.numbers.len() as u64, n - oldest + 1);
         }
-        assert_eq!(table.iter().count(), 300);
+        assert_eq!(table.entries.len(), 300);
         table.evict_expired(Timestamp::from_millis(10_000_000));
         assert_eq!(
             (
-                table.iter().count(),
+                table.entries.len(),
                 table.numbers.len(),
                 table.last_expiry()
             ),

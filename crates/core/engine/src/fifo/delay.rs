@@ -12,7 +12,7 @@ use std::ops::Range;
 
 use levada_types::{Timestamp, limits};
 
-use crate::snapshot::{Reader, RestoreError, Writer};
+use crate::snapshot::{Reader, RestoreError, Rows, UnchangedRange, list};
 
 /// The precision of send times while the queue has no delay.
 const SEND_TIME_PRECISION_MS: u64 = 1_000;
@@ -21,7 +21,7 @@ const DELAY_MS_MAX: u64 = limits::DELAY_SECS_MAX as u64 * 1_000;
 
 /// Consecutive messages with the same send time: the positions from `first` up to the next range's `first`.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct SendTimeRange {
+struct SendTimeRange {
     first: u64,
     sent_at: Timestamp,
     /// The number of waiting messages in this range of positions.
@@ -32,6 +32,7 @@ pub(super) struct SendTimeRange {
 #[derive(Debug)]
 pub(super) struct Delay {
     send_times: VecDeque<SendTimeRange>,
+    unchanged: UnchangedRange,
     delayed_from: u64,
     /// The number of waiting messages at or after position `delayed_from`.
     delayed: u64,
@@ -41,6 +42,7 @@ impl Default for Delay {
     fn default() -> Self {
         Self {
             send_times: VecDeque::new(),
+            unchanged: UnchangedRange::default(),
             delayed_from: u64::MAX,
             delayed: 0,
         }
@@ -162,9 +164,16 @@ impl Delay {
         self.send_times.get_mut(after.checked_sub(1)?)
     }
 
-    /// All recorded send times, for a snapshot.
-    pub(super) fn send_times(&self) -> impl Iterator<Item = &SendTimeRange> {
-        self.send_times.iter()
+    pub(super) fn encode_send_times(&self, rows: &mut Rows, section: u8) {
+        rows.put_deque(
+            list(section),
+            (&self.send_times, &self.unchanged),
+            |entry| entry.first,
+            |w, entry| {
+                w.u64(entry.first);
+                w.time(entry.sent_at);
+            },
+        );
     }
 
     /// Restores the first delayed position from a snapshot. Must be called before the send times are restored.
@@ -188,14 +197,6 @@ impl Delay {
         }
         self.send_times.push_back(entry);
         Ok(())
-    }
-}
-
-impl SendTimeRange {
-    /// Writes the first position and the send time to a snapshot row.
-    pub(super) fn write(&self, w: &mut Writer) {
-        w.u64(self.first);
-        w.time(self.sent_at);
     }
 }
 
@@ -247,7 +248,7 @@ mod tests {
         delay.push(1, millis(0), 0);
         delay.push(2, millis(DELAY_MS_MAX), 0);
         delay.refresh(millis(DELAY_MS_MAX), 0);
-        assert_eq!(delay.send_times().count(), 1);
+        assert_eq!(delay.send_times.len(), 1);
         delay.remove_waiting(1);
         delay.remove_waiting(2);
     }

@@ -3,10 +3,8 @@
 //! An ID's fence is the highest token recorded for it, and never decreases. A fence that is too high only causes a
 //! retry, so memory is bounded by replacing the lowest fences with one default fence for all IDs without an entry.
 
-use std::collections::BTreeMap;
-
 use super::dedup::Key;
-use crate::snapshot::{QueueRows, Reader, RestoreError};
+use crate::snapshot::{Reader, RestoreError, Rows, TrackedMap, list, single};
 
 /// Maximum number of deduplication IDs with their own fencing token. Beyond it, the lower half of the tokens is
 /// evicted. The other half should be enough for all sends in flight.
@@ -19,7 +17,7 @@ pub(super) const SECTION_FENCES: u8 = 0x8b;
 pub(super) struct Fences {
     default_fence: u64,
     /// The highest fencing token of each deduplication ID, if it exceeds `default_fence`.
-    by_id: BTreeMap<Key, u64>,
+    by_id: TrackedMap<Key, u64>,
 }
 
 impl Fences {
@@ -34,18 +32,21 @@ impl Fences {
         if self.by_id.len() > FENCES_MAX {
             let mut tokens: Vec<u64> = self.by_id.values().copied().collect();
             let median = *tokens.select_nth_unstable(FENCES_MAX / 2).1;
-            self.by_id.retain(|_, token| *token > median);
+            self.by_id.all_mut().retain(|_, token| *token > median);
             self.default_fence = median;
         }
     }
 
     /// Writes the fences to a snapshot. Writes no rows for a queue that was never fenced.
-    pub(super) fn encode(&self, rows: &mut QueueRows<'_>) {
-        let floor = (self.default_fence > 0).then_some(self.default_fence);
-        rows.put_all(SECTION_DEFAULT_FENCE, floor, |w, floor| w.u64(floor));
-        rows.put_all(SECTION_FENCES, &self.by_id, |w, (id, token)| {
-            w.bytes(id);
-            w.u64(*token);
+    pub(super) fn encode(&self, rows: &mut Rows) {
+        if self.default_fence > 0 {
+            rows.write(single(SECTION_DEFAULT_FENCE), |w| w.u64(self.default_fence));
+        }
+        rows.put_map(list(SECTION_FENCES), &self.by_id, |rows, id, token| {
+            rows.write((), |w| {
+                w.bytes(id);
+                w.u64(*token);
+            });
         });
     }
 

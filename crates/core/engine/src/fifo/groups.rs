@@ -10,10 +10,12 @@
 //!
 //! Group numbers are reused, so they depend on past commands. They never leave `fifo` or appear in a snapshot.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use super::waiting::Waiting;
 use crate::rank::{DeliveryRank, RankAllocator};
+use crate::snapshot::{Rows, TrackedMap, list};
 
 /// A group's index in the slab.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -22,7 +24,7 @@ pub(super) struct GroupNumber(u32);
 #[derive(Debug)]
 struct Group {
     name: Arc<str>,
-    waiting: VecDeque<u64>,
+    waiting: Waiting,
     /// The in-flight positions, sorted. Usually just the few that one receive has claimed.
     in_flight: Vec<u64>,
     /// The group's sort key in the round-robin delivery order. Unset (the default) while the group waits for an
@@ -55,7 +57,7 @@ impl Group {
 /// Every group that has a message.
 #[derive(Debug)]
 pub(super) struct Groups {
-    by_name: BTreeMap<Arc<str>, GroupNumber>,
+    by_name: TrackedMap<Arc<str>, GroupNumber>,
     slab: Vec<Option<Group>>,
     unused_numbers: Vec<GroupNumber>,
     unblocked: BTreeMap<u64, GroupNumber>,
@@ -71,7 +73,7 @@ pub(super) struct Groups {
 impl Default for Groups {
     fn default() -> Self {
         Self {
-            by_name: BTreeMap::new(),
+            by_name: TrackedMap::default(),
             slab: Vec::new(),
             unused_numbers: Vec::new(),
             unblocked: BTreeMap::new(),
@@ -226,7 +228,7 @@ impl Groups {
             group.waiting.back().is_none_or(|last| *last < position),
             "positions must be increasing"
         );
-        group.waiting.push_back(position);
+        group.waiting.insert(position);
         let (first, unblocked) = (group.waiting.len() == 1, group.in_flight.is_empty());
         self.waiting += 1;
         if first {
@@ -239,7 +241,7 @@ impl Groups {
     pub(super) fn claim_first(&mut self, number: GroupNumber) {
         self.unindex(number);
         let group = self.get_mut(number);
-        if let Some(position) = group.waiting.pop_front() {
+        if let Some(position) = group.waiting.remove_at(0) {
             group.insert_in_flight(position);
             self.waiting -= 1;
         }
@@ -249,7 +251,7 @@ impl Groups {
     /// Removes the first waiting message. Returns whether the group still exists.
     pub(super) fn remove_first(&mut self, number: GroupNumber) -> bool {
         self.unindex(number);
-        let removed = self.get_mut(number).waiting.pop_front();
+        let removed = self.get_mut(number).waiting.remove_at(0);
         self.waiting -= u64::from(removed.is_some());
         self.reindex_or_remove_if_empty(number)
     }
@@ -263,7 +265,7 @@ impl Groups {
             return false;
         };
         self.unindex(number);
-        self.get_mut(number).waiting.remove(index);
+        self.get_mut(number).waiting.remove_at(index);
         self.waiting -= 1;
         self.reindex_or_remove_if_empty(number);
         true
@@ -275,8 +277,7 @@ impl Groups {
         let was_unblocked = self.get(number).is_unblocked();
         self.unindex(number);
         let group = self.get_mut(number);
-        let index = group.waiting.partition_point(|p| *p < position);
-        group.waiting.insert(index, position);
+        group.waiting.insert(position);
         group.remove_in_flight(position);
         self.waiting += 1;
         self.update_rank(number, was_unblocked, after);
@@ -311,10 +312,10 @@ impl Groups {
                 return;
             };
             self.unindex(number);
-            let group = self.get_mut(number);
-            let count = group.waiting.partition_point(|p| *p < end);
-            group.waiting.drain(..count).for_each(&mut removed);
-            self.waiting -= count as u64;
+            self.waiting -= self
+                .get_mut(number)
+                .waiting
+                .remove_range(&(0..end), &mut removed);
             self.reindex_or_remove_if_empty(number);
         }
     }
@@ -326,27 +327,39 @@ impl Groups {
         for number in numbers {
             self.unindex(number);
             let waiting = &mut self.get_mut(number).waiting;
-            let [first, end] = [positions.start, positions.end]
-                .map(|bound| waiting.partition_point(|p| *p < bound));
-            removed.extend(waiting.drain(first..end));
+            waiting.remove_range(positions, |position| removed.push(position));
             self.reindex_or_remove_if_empty(number);
         }
         self.waiting -= removed.len() as u64;
         removed
     }
 
-    /// Each group's name and waiting positions, in name order. Includes groups with only in-flight messages.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&str, &VecDeque<u64>)> + '_ {
-        self.by_name
-            .iter()
-            .map(|(name, number)| (&**name, &self.get(*number).waiting))
-    }
-
-    /// The name and delivery rank of each group that was assigned a rank, in name order.
-    pub(super) fn ranks(&self) -> impl Iterator<Item = (&str, DeliveryRank)> + '_ {
-        let ranks = self.by_name.iter();
-        let ranks = ranks.map(|(name, number)| (&**name, self.get(*number).rank));
-        ranks.filter(|(_, rank)| *rank != DeliveryRank::default())
+    /// Writes the waiting positions and the delivery rank of each changed group.
+    pub(super) fn encode(&self, rows: &mut Rows, waiting_section: u8, rank_section: u8) {
+        let changed = rows.changed_keys(&self.by_name.changes);
+        rows.put_changed(
+            list(waiting_section),
+            &self.by_name,
+            &changed,
+            |rows, name, number| {
+                self.get(*number).waiting.encode(rows, name);
+            },
+        );
+        rows.put_changed(
+            list(rank_section),
+            &self.by_name,
+            &changed,
+            |rows, name, number| {
+                let rank = self.get(*number).rank;
+                if rank != DeliveryRank::default() {
+                    rows.write((), |w| {
+                        w.bytes(name.as_bytes());
+                        w.u64(rank.after);
+                        w.u64(rank.sequence);
+                    });
+                }
+            },
+        );
     }
 
     /// Restores a group's rank from a snapshot. Returns `false` unless the group exists and is unblocked.
@@ -386,9 +399,11 @@ impl Groups {
     }
 
     fn get_mut(&mut self, number: GroupNumber) -> &mut Group {
-        self.slab[number.0 as usize]
+        let group = self.slab[number.0 as usize]
             .as_mut()
-            .expect("a group number always refers to an existing group")
+            .expect("a group number always refers to an existing group");
+        self.by_name.mark_changed(&group.name);
+        group
     }
 
     fn get_or_create(&mut self, name: &str) -> GroupNumber {
@@ -398,7 +413,7 @@ impl Groups {
         let name: Arc<str> = name.into();
         let group = Group {
             name: name.clone(),
-            waiting: VecDeque::new(),
+            waiting: Waiting::default(),
             in_flight: Vec::new(),
             rank: DeliveryRank::default(),
         };

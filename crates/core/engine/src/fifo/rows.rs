@@ -3,15 +3,14 @@
 //! ```text
 //! 0x80  one row: the first delayed position
 //! 0x81  ranges of positions with the same send time: first position, time
-//! 0x82  groups by name, each in entries of up to POSITIONS_PER_ENTRY: name, count, first waiting
-//!       position, distances to the next ones
+//! 0x82  waiting positions by group: name, count, first position, distances to the next ones
 //! 0x83  messages in flight, by position
 //! 0x84  messages that were received and are waiting again, by position
-//! 0x85  deduplication ids, by time
+//! 0x85  like 0x89 without the hash; only releases up to 0.4.0 write it
 //! 0x86  receive attempts, by key
 //! 0x87  delivery ranks of groups that were served and are unblocked again, by name
 //! 0x88  one row: the last assigned rank sequence number, if any
-//! 0x89  replaces 0x85 if any id has a group hash: the hash, then the same fields (format 5)
+//! 0x89  deduplication ids, by time, each with the hash of its group or 0
 //! 0x8a  one row: the default fence, if any (format 5)
 //! 0x8b  fences, by deduplication id (format 5)
 //! 0x8c  the positions of claims whose visibility timeout a client set explicitly (format 6)
@@ -20,14 +19,10 @@
 //!
 //! Derived state (group heads, timers, counts) is rebuilt as the rows are read in this order.
 
-use std::collections::VecDeque;
-
-use super::dedup::Deduplication;
-use super::delay::SendTimeRange;
 use super::fences::{SECTION_DEFAULT_FENCE, SECTION_FENCES};
-use super::{Attempts, ClaimRetries, ClaimState, FifoQueue, RequeuedMessage};
+use super::{ClaimRetries, ClaimState, FifoQueue, RequeuedMessage};
 use crate::rank::DeliveryRank;
-use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
+use crate::snapshot::{Reader, RestoreError, Rows, list, single};
 
 const SECTION_DELAY: u8 = 0x80;
 const SECTION_SEND_TIMES: u8 = 0x81;
@@ -42,93 +37,80 @@ const SECTION_DEDUP_WITH_GROUPS: u8 = 0x89;
 const SECTION_EXPLICIT_TIMEOUTS: u8 = 0x8c;
 const SECTION_CLAIM_RETRIES: u8 = 0x8d;
 
-/// Maximum number of positions in one group entry. An entry is never split across rows, and rows have a size limit.
-const POSITIONS_PER_ENTRY: usize = 1_000;
-
 impl FifoQueue {
     /// Writes the queue's state to a snapshot, in the key sections 0x80-0xbf.
-    pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
-        let mut head = Writer::default();
-        head.u64(self.delay.delayed_from());
-        rows.put(SECTION_DELAY, 0, head.finish());
-        rows.put_all(
-            SECTION_SEND_TIMES,
-            self.delay.send_times(),
-            |w, entry: &SendTimeRange| entry.write(w),
-        );
-        let entries = self.groups.iter().flat_map(|(name, waiting)| {
-            let starts = (0..waiting.len()).step_by(POSITIONS_PER_ENTRY);
-            starts.map(move |start| (name, waiting, start))
-        });
-        rows.put_all(SECTION_GROUPS, entries, write_group);
-        rows.put_all(SECTION_CLAIMS, &self.claims, |w, (position, claim)| {
-            w.u64(*position);
-            w.bytes(self.groups.name(claim.group).as_bytes());
-            w.u64(u64::from(claim.receive_count));
-            w.time(claim.first_received_at);
-            w.time(claim.received_at);
-            w.time(claim.visible_at);
-            w.bytes(claim.attempt.as_ref().map_or(&[][..], |key| key));
-        });
-        rows.put_all(
-            SECTION_REQUEUED,
+    pub(crate) fn encode(&self, rows: &mut Rows) {
+        rows.write(single(SECTION_DELAY), |w| w.u64(self.delay.delayed_from()));
+        self.delay.encode_send_times(rows, SECTION_SEND_TIMES);
+        self.groups.encode(rows, SECTION_GROUPS, SECTION_RANKS);
+        if self.groups.last_sequence() > 0 {
+            rows.write(single(SECTION_LAST_SEQUENCE), |w| {
+                w.u64(self.groups.last_sequence())
+            });
+        }
+        self.deduplication.encode(rows, SECTION_DEDUP_WITH_GROUPS);
+        self.attempts.encode(rows, SECTION_ATTEMPTS);
+        self.fences.encode(rows);
+        self.encode_claims(rows);
+        let changed = rows.changed_keys(&self.requeued.changes);
+        rows.put_changed(
+            list(SECTION_REQUEUED),
             &self.requeued,
-            |w, (position, requeued)| {
-                w.u64(*position);
-                w.u64(u64::from(requeued.receive_count));
-                w.time(requeued.first_received_at);
+            &changed,
+            |rows, position, requeued| {
+                rows.write((), |w| {
+                    w.u64(*position);
+                    w.u64(u64::from(requeued.receive_count));
+                    w.time(requeued.first_received_at);
+                });
             },
         );
-        let ids = &self.deduplication;
-        if !ids.has_group_hashes() {
-            rows.put_all(SECTION_DEDUPLICATION, ids.iter(), Deduplication::write);
-        }
-        rows.put_all(SECTION_ATTEMPTS, self.attempts.iter(), Attempts::write);
-        rows.put_all(SECTION_RANKS, self.groups.ranks(), |w, (name, rank)| {
-            w.bytes(name.as_bytes());
-            w.u64(rank.after);
-            w.u64(rank.sequence);
-        });
-        if self.groups.last_sequence() > 0 {
-            let mut w = Writer::default();
-            w.u64(self.groups.last_sequence());
-            rows.put(SECTION_LAST_SEQUENCE, 0, w.finish());
-        }
-        if ids.has_group_hashes() {
-            let tagged = ids.group_hashes().zip(ids.iter());
-            rows.put_all(
-                SECTION_DEDUP_WITH_GROUPS,
-                tagged,
-                |w, (group_hash, entry)| {
-                    w.u64(group_hash);
-                    Deduplication::write(w, entry);
-                },
-            );
-        }
-        self.fences.encode(rows);
-        let explicit = self
-            .claims
-            .iter()
-            .filter(|(_, claim)| claim.has_explicit_timeout);
-        rows.put_all(SECTION_EXPLICIT_TIMEOUTS, explicit, |w, (position, _)| {
-            w.u64(*position)
-        });
-        let in_flight = self
-            .claims
-            .iter()
-            .map(|(position, f)| (position, f.retries));
-        let requeued = self
-            .requeued
-            .iter()
-            .map(|(position, r)| (position, r.retries));
-        let retries = in_flight
-            .chain(requeued)
-            .filter(|(_, retries)| retries.count > 0);
-        rows.put_all(SECTION_CLAIM_RETRIES, retries, |w, (position, retries)| {
-            w.u64(*position);
-            w.u64(u64::from(retries.generation));
-            w.u64(u64::from(retries.count));
-        });
+        rows.put_changed(
+            (list(SECTION_CLAIM_RETRIES), 1_u8),
+            &self.requeued,
+            &changed,
+            |rows, position, requeued| {
+                encode_retries(rows, *position, requeued.retries);
+            },
+        );
+    }
+
+    fn encode_claims(&self, rows: &mut Rows) {
+        let changed = rows.changed_keys(&self.claims.changes);
+        rows.put_changed(
+            list(SECTION_CLAIMS),
+            &self.claims,
+            &changed,
+            |rows, position, claim| {
+                rows.write((), |w| {
+                    w.u64(*position);
+                    w.bytes(self.groups.name(claim.group).as_bytes());
+                    w.u64(u64::from(claim.receive_count));
+                    w.time(claim.first_received_at);
+                    w.time(claim.received_at);
+                    w.time(claim.visible_at);
+                    w.bytes(claim.attempt.as_ref().map_or(&[][..], |key| key));
+                });
+            },
+        );
+        rows.put_changed(
+            list(SECTION_EXPLICIT_TIMEOUTS),
+            &self.claims,
+            &changed,
+            |rows, position, claim| {
+                if claim.has_explicit_timeout {
+                    rows.write((), |w| w.u64(*position));
+                }
+            },
+        );
+        rows.put_changed(
+            (list(SECTION_CLAIM_RETRIES), 0_u8),
+            &self.claims,
+            &changed,
+            |rows, position, claim| {
+                encode_retries(rows, *position, claim.retries);
+            },
+        );
     }
 
     /// Restores one snapshot row. Rows arrive in order of section and suffix.
@@ -238,13 +220,12 @@ impl FifoQueue {
     }
 }
 
-fn write_group(w: &mut Writer, (name, waiting, start): (&str, &VecDeque<u64>, usize)) {
-    let end = waiting.len().min(start + POSITIONS_PER_ENTRY);
-    w.bytes(name.as_bytes());
-    w.u64((end - start) as u64);
-    let mut last = 0;
-    for position in waiting.range(start..end) {
-        w.u64(position - last);
-        last = *position;
+fn encode_retries(rows: &mut Rows, position: u64, retries: ClaimRetries) {
+    if retries.count > 0 {
+        rows.write((), |w| {
+            w.u64(position);
+            w.u64(u64::from(retries.generation));
+            w.u64(u64::from(retries.count));
+        });
     }
 }

@@ -60,9 +60,10 @@ impl Harness {
         };
         let mut effects = Effects::default();
         let at = Timestamp::from_millis(self.at_ms);
+        let before = self.partition.snapshot();
         let outcome = self.partition.apply(at, proposal, &mut effects).remove(0);
         self.woken = effects.wake.iter().map(|(_, count)| *count).sum();
-        let rows = self.partition.snapshot();
+        let rows = crate::testing::check_changes(&mut self.partition, &before);
         let back = Partition::restore(PartitionId(1), rows.clone()).unwrap();
         assert_eq!(back.snapshot(), rows, "a snapshot restores to itself");
         self.partition = back;

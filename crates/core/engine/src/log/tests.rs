@@ -116,7 +116,7 @@ fn records_of_one_second_expire_together() {
 #[test]
 fn invalid_tail_row_is_rejected() {
     let mut log = Log::new(Q);
-    let mut next = Writer::default();
+    let mut next = crate::snapshot::Writer::default();
     next.u64(10);
     log.load(SECTION_HEADER, 0, &next.finish()).unwrap();
     assert!(

@@ -17,12 +17,12 @@ impl Log {
 
     /// Removes the blocks up to position `last`, whose records are now in tiered storage.
     pub(crate) fn offload_through(&mut self, last: u64, effects: &mut Effects) {
-        while let Some(block) = self
+        while self
             .blocks
-            .first_entry()
-            .filter(|block| block.get().last <= last)
+            .first_key_value()
+            .is_some_and(|(_, meta)| meta.last <= last)
+            && let Some((first, _)) = self.blocks.pop_first()
         {
-            let (first, _) = block.remove_entry();
             effects.tiered.push(self.block(first));
         }
     }

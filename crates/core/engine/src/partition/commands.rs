@@ -76,6 +76,7 @@ impl Partition {
         {
             self.format = format;
             self.queues
+                .all_mut()
                 .values_mut()
                 .for_each(|queue| queue.format = format);
         }

@@ -35,9 +35,11 @@ impl Partition {
     }
 
     pub(super) fn create_if_implicit(&mut self, id: ResourceId) {
-        if id.subscription().is_some() && !self.queues.contains_key(&id) {
-            self.queues
-                .extend(self.new_implicit_queue(id).map(|queue| (id, queue)));
+        if id.subscription().is_some()
+            && !self.queues.contains_key(&id)
+            && let Some(queue) = self.new_implicit_queue(id)
+        {
+            self.queues.insert(id, queue);
         }
     }
 

@@ -28,6 +28,7 @@ use crate::format::Format;
 use crate::proposal_dedup::{ProposalDedup, ProposalStatus};
 use crate::proto::{Outcome, Proposal, command, outcome};
 use crate::shard::Shard;
+use crate::snapshot::TrackedMap;
 use crate::table::{Table, Transactions};
 use crate::tier::Deletions;
 use crate::topic::Topic;
@@ -41,27 +42,29 @@ const TOMBSTONE_RETENTION_MS: u64 = 24 * 3_600 * 1_000;
 /// Maximum number of tombstones of dropped queues. Beyond it, the oldest is evicted.
 const TOMBSTONES_MAX: usize = 65_536;
 
+type Resources<T> = TrackedMap<ResourceId, T, true>;
+
 /// The replicated state of one partition.
 pub struct Partition {
     id: PartitionId,
     /// The timestamp of the last command. It never decreases.
     at: Timestamp,
     format: Format,
-    queues: BTreeMap<ResourceId, Queue>,
+    queues: Resources<Queue>,
     /// The first log position of the next on-demand delivery queue (see `implicit.rs`); 0 until one has been removed.
     implicit_queue_start: u64,
     /// Stream shards. Queues, shards, tables and topics share one ID space.
-    shards: BTreeMap<ResourceId, Shard>,
+    shards: Resources<Shard>,
     /// Tables and blob stores.
-    tables: BTreeMap<ResourceId, Table>,
+    tables: Resources<Table>,
     /// Topic partitions.
-    topics: BTreeMap<ResourceId, Topic>,
+    topics: TrackedMap<ResourceId, Topic>,
     transactions: Transactions,
     /// For each stream queue (a queue that reads a stream), its shards in this partition. Mirrors `Shard::queues`.
     stream_queues: BTreeMap<u64, BTreeSet<ResourceId>>,
     /// Queues, shards and topics by their next deadline, such as a visibility timeout. Mirrors the `due` field of each.
     due: BTreeSet<(Timestamp, ResourceId)>,
-    dropped: BTreeMap<ResourceId, Timestamp>,
+    dropped: TrackedMap<ResourceId, Timestamp>,
     /// The entries of `dropped`, ordered by time for expiry.
     dropped_order: BTreeSet<(Timestamp, ResourceId)>,
     transfers: Transfers,
@@ -78,15 +81,15 @@ impl Partition {
             id,
             at: Timestamp::ZERO,
             format: Format::FIRST,
-            queues: BTreeMap::new(),
+            queues: TrackedMap::default(),
             implicit_queue_start: 0,
-            shards: BTreeMap::new(),
-            tables: BTreeMap::new(),
-            topics: BTreeMap::new(),
+            shards: TrackedMap::default(),
+            tables: TrackedMap::default(),
+            topics: TrackedMap::default(),
             transactions: Transactions::default(),
             stream_queues: BTreeMap::new(),
             due: BTreeSet::new(),
-            dropped: BTreeMap::new(),
+            dropped: TrackedMap::default(),
             dropped_order: BTreeSet::new(),
             transfers: Transfers::default(),
             deletions: Deletions::default(),

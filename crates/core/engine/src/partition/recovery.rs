@@ -59,7 +59,7 @@ impl Partition {
             .filter_map(Self::highest_resource_id)
             .max();
         for partition in partitions.iter_mut() {
-            for (id, shard) in &partition.shards {
+            for (id, shard) in partition.shards.iter() {
                 catalog.clamp_queue_start_positions(*id, shard.log.next_position());
             }
             let conformed = partition.reconcile_with_catalog(&catalog, missing_start);
@@ -85,8 +85,18 @@ impl Partition {
         let (mut sealed, mut shard_ends) = (Vec::new(), BTreeMap::new());
         for partition in partitions.iter_mut() {
             let mut effects = Effects::default();
-            let queues = partition.queues.values_mut().map(|queue| &mut queue.log);
-            for log in queues.chain(partition.topics.values_mut().map(|topic| &mut topic.log)) {
+            let queues = partition
+                .queues
+                .all_mut()
+                .values_mut()
+                .map(|queue| &mut queue.log);
+            for log in queues.chain(
+                partition
+                    .topics
+                    .all_mut()
+                    .values_mut()
+                    .map(|topic| &mut topic.log),
+            ) {
                 log.skip_to(first, &mut effects);
             }
             sealed.extend(
@@ -130,6 +140,7 @@ impl Partition {
         if let Some(topic) = self.topics.get_mut(&id) {
             topic
                 .fan_outs
+                .all_mut()
                 .retain(|position, _| !positions.contains(position));
         }
         if let Some(queue) = self.queues.get_mut(&id) {
@@ -187,7 +198,7 @@ impl Partition {
         let is_subscribed = |id: &ResourceId| catalog.implicit_queue(*id).is_some();
         // The catalog may predate an Unsubscribe, so remove the tombstones of delivery queues whose subscriptions it
         // still has.
-        self.dropped.retain(|id, _| !is_subscribed(id));
+        self.dropped.all_mut().retain(|id, _| !is_subscribed(id));
         self.dropped_order.retain(|(_, id)| !is_subscribed(id));
         for id in self
             .resource_ids()

@@ -1,8 +1,8 @@
 //! Encodes a partition as snapshot rows, and restores it.
 
 use bytes::Bytes;
+use levada_types::rows::{Changes, Row};
 use levada_types::{PartitionId, ResourceId};
-use prost::Message;
 
 use super::Partition;
 use super::queue::{Index, Queue, index};
@@ -15,7 +15,8 @@ use crate::shard::queue::SECTION_EXPIRED;
 use crate::shard::savings::SECTION_SAVINGS;
 use crate::shard::{SECTION_SHARD, SECTION_SHARD_STATE, Shard};
 use crate::snapshot::{
-    Reader, RestoreError, Rows, Table, Writer, decode, join_continuations, key_field,
+    ChangedKeys, HEADER_KEY, PACKED_HEADER_KEY, Reader, RestoreError, Rows, Selection, Table,
+    decode, key_field, pack_for_loading, single,
 };
 use crate::table::{self, SECTION_TABLE, SECTION_TABLE_ROWS};
 use crate::tier::{SECTION_KEY, SECTION_OBJECTS};
@@ -27,66 +28,94 @@ const SECTION_CONFIG: u8 = 0x00;
 impl Partition {
     /// The whole state as rows in key order. The bytes are identical on every replica that has applied the same
     /// entries. Payloads in sealed blocks are not included; see [`Self::blocks`].
-    pub fn snapshot(&self) -> Vec<(Bytes, Bytes)> {
-        let mut rows = Rows::new(self.format);
-        let mut header = Writer::default();
-        header.u64(u64::from(self.format.number()));
-        header.u64(u64::from(self.id.0));
-        header.time(self.at);
-        if self.implicit_queue_start > 0 {
-            header.u64(self.implicit_queue_start);
-        }
-        rows.put(Table::Header, &[], header.finish());
+    pub fn snapshot(&self) -> Vec<Row> {
+        self.encode(Selection::Snapshot).finish()
+    }
+
+    /// The changes to the rows since the previous call, or since the partition was restored. The time that this takes
+    /// depends on the changes, not on the size of the state.
+    pub fn take_changes(&mut self) -> Changes {
+        self.encode(Selection::Changed).into_changes()
+    }
+
+    /// Like [`Self::take_changes`], but retains none of the earlier rows.
+    pub fn take_all_rows(&mut self) -> Changes {
+        self.encode(Selection::All).into_changes()
+    }
+
+    fn encode(&self, selection: Selection) -> Rows {
+        let mut rows = Rows::new(selection);
+        rows.write(HEADER_KEY, |w| {
+            w.u64(u64::from(self.format.number()));
+            w.u64(u64::from(self.id.0));
+            w.time(self.at);
+            if self.implicit_queue_start > 0 {
+                w.u64(self.implicit_queue_start);
+            }
+        });
         self.proposal_dedup.encode(&mut rows);
         self.transfers.encode(&mut rows);
         self.deletions.encode(&mut rows);
-        for (queue, at) in &self.dropped {
-            let mut w = Writer::default();
-            w.time(*at);
-            rows.put(Table::Dropped, &queue.0.to_be_bytes(), w.finish());
-        }
-        for (id, queue) in &self.queues {
-            let mut rows = rows.queue(*id);
-            rows.put(SECTION_CONFIG, 0, queue.config.encode_to_vec());
-            queue.log.encode(&mut rows);
-            index!(&queue.index, encode(&mut rows));
-        }
-        for (id, shard) in &self.shards {
-            shard.encode(&mut rows.queue(*id));
-        }
         self.transactions.encode(&mut rows);
-        for (id, table) in &self.tables {
-            table.encode(&mut rows.queue(*id));
-        }
-        for (id, topic) in &self.topics {
-            topic.encode(&mut rows.topic(*id));
-        }
+        rows.put_map(Table::Dropped, &self.dropped, |rows, _, at| {
+            rows.write((), |w| w.time(*at))
+        });
+        rows.within(Table::Queue, |rows| self.encode_resources(rows));
+        rows.put_map(Table::Topic, &self.topics, |rows, _, topic| {
+            topic.encode(rows)
+        });
         if let Some(catalog) = &self.catalog {
-            catalog.encode(&mut rows);
+            rows.within(Table::Catalog, |rows| catalog.encode(rows));
         }
-        rows.finish()
+        rows
     }
 
-    /// Restores a partition from the rows of [`Self::snapshot`], in key order.
+    /// Encodes queues, shards and tables, whose IDs share one key space.
+    fn encode_resources(&self, rows: &mut Rows) {
+        let (queues, shards, tables) = (&self.queues, &self.shards, &self.tables);
+        let changed = [&queues.changes, &shards.changes, &tables.changes]
+            .map(|changes| rows.changed_keys(changes));
+        let changed = ChangedKeys::union(&changed);
+        rows.retain_unchanged(&changed);
+        rows.visit_changed(queues, &changed, |rows, _, queue| {
+            rows.put_message(single(SECTION_CONFIG), &queue.config);
+            queue.log.encode(rows, 0);
+            index!(&queue.index, encode(rows));
+        });
+        rows.visit_changed(shards, &changed, |rows, _, shard| shard.encode(rows));
+        rows.visit_changed(tables, &changed, |rows, _, table| table.encode(rows));
+    }
+
+    /// Restores a partition from the rows of [`Self::snapshot`] or from packed rows, in key order. After packed rows,
+    /// the next changes replace all rows.
     ///
     /// # Errors
     /// When the rows are not a snapshot of partition `id` that this version reads.
     pub fn restore(
         id: PartitionId,
-        rows: impl IntoIterator<Item = (Bytes, Bytes)>,
+        rows: impl IntoIterator<Item = Row>,
+    ) -> Result<Self, RestoreError> {
+        Self::restore_from(id, &mut rows.into_iter())
+    }
+
+    fn restore_from(
+        id: PartitionId,
+        rows: &mut dyn Iterator<Item = Row>,
     ) -> Result<Self, RestoreError> {
         let mut partition = Self::new(id);
-        let mut rows = rows.into_iter();
-        let (key, value) = rows.next().ok_or(RestoreError::Format)?;
-        if *key != [Table::Header as u8] {
+        let (header_key, value) = rows.next().ok_or(RestoreError::Format)?;
+        if *header_key != HEADER_KEY && *header_key != PACKED_HEADER_KEY {
             return Err(RestoreError::Format);
         }
         partition.load_header(&value)?;
-        for (key, value) in join_continuations(rows) {
+        for (key, value) in pack_for_loading(rows) {
             let (table, key) = key.split_first().ok_or(RestoreError::Row("key"))?;
             partition.load_row(*table, key, &value)?;
         }
         partition.finish_load()?;
+        if *header_key == HEADER_KEY {
+            partition.encode(Selection::None);
+        }
         Ok(partition)
     }
 
@@ -229,7 +258,7 @@ impl Partition {
             };
             log.pin(position);
         }
-        for table in self.tables.values_mut() {
+        for table in self.tables.all_mut().values_mut() {
             table.blobs.log.finish_load()?;
         }
         let ids: Vec<ResourceId> = self.topics.keys().copied().collect();

@@ -127,7 +127,7 @@ impl Partition {
     /// Makes `cluster` the owner of all tiered objects, which changes their keys. The caller copies the objects.
     pub fn adopt_objects(&mut self, cluster: u64) {
         self.deletions = Deletions::default();
-        for shard in self.shards.values_mut() {
+        for shard in self.shards.all_mut().values_mut() {
             shard.tier.pending = None;
             for object in std::mem::take(&mut shard.tier.objects).iter() {
                 shard.tier.objects.push(&TieredObject { cluster, ..object });
@@ -137,7 +137,7 @@ impl Partition {
 
     /// Removes the objects that a backup lacks. Readers skip their positions.
     pub fn discard_objects(&mut self, is_missing: impl Fn(&TieredObject) -> bool) {
-        for shard in self.shards.values_mut() {
+        for shard in self.shards.all_mut().values_mut() {
             for object in std::mem::take(&mut shard.tier.objects).iter() {
                 if is_missing(&object) {
                     shard

@@ -8,7 +8,9 @@
 //! queue has no receivers. A dead letter can be *restored*: moved back to the queue. Any receipt handle issued since
 //! the last restore acknowledges the record. Only the current claim's handle can change the visibility timeout.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod rows;
+
+use std::collections::BTreeSet;
 
 use levada_types::limits::{RECEIVE_MESSAGES_MAX, STREAM_QUEUE_IN_FLIGHT_MAX};
 use levada_types::{ResourceId, Timestamp};
@@ -20,18 +22,11 @@ use crate::proto::{
     ClaimResolution, DeleteResult, Hold, NewVisibility, ReceiptRef, Receive, Resolution,
     ShardQueueConfig, VisibilityResult,
 };
-use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
+use crate::snapshot::TrackedMap;
 use crate::standard::PositionRanges;
 use crate::view::Counts;
-
-/// Snapshot section with each queue's count of expired records. In all sections, an entry starts with its queue's ID.
-pub(crate) const SECTION_EXPIRED: u8 = 0xc0;
-/// Snapshot section with the ranges of positions that were never received. Fields: first, end.
-const SECTION_UNRECEIVED: u8 = 0xc1;
-/// Snapshot section with the requeued records. Fields: dead-letter flag, position, receive history.
-const SECTION_REQUEUED: u8 = 0xc2;
-/// Snapshot section with the claims. Fields: dead-letter flag, position, visibility deadline, receive history.
-const SECTION_CLAIMS: u8 = 0xc3;
+pub(crate) use rows::SECTION_EXPIRED;
+pub(super) use rows::load;
 
 /// Whether a command addresses the queue or its dead-letter queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -97,8 +92,8 @@ struct ClaimState {
 struct QueueRecords {
     /// The positions that were never received. Always empty for dead letters.
     unreceived: PositionRanges,
-    requeued: BTreeMap<u64, ReceiveHistory>,
-    claims: BTreeMap<u64, ClaimState>,
+    requeued: TrackedMap<u64, ReceiveHistory>,
+    claims: TrackedMap<u64, ClaimState>,
     /// (visibility deadline, position) of each in-flight record, earliest first.
     timers: BTreeSet<(Timestamp, u64)>,
 }
@@ -474,110 +469,4 @@ impl ShardQueue {
     pub(crate) fn expired_count(&self) -> u64 {
         self.expired_count
     }
-}
-
-/// Writes the state of a shard's stream queues to a snapshot.
-pub(super) fn encode(queues: &BTreeMap<u64, ShardQueue>, rows: &mut QueueRows<'_>) {
-    rows.put_all(SECTION_EXPIRED, queues, |w, (queue, of)| {
-        w.u64(*queue);
-        w.u64(of.expired_count);
-    });
-    let unreceived = queues.iter().flat_map(|(queue, of)| {
-        let ranges = of.live.unreceived.iter();
-        ranges.map(move |range| (*queue, range))
-    });
-    rows.put_all(
-        SECTION_UNRECEIVED,
-        unreceived,
-        |w, (queue, (first, end))| {
-            w.u64(queue);
-            w.u64(first);
-            w.u64(end);
-        },
-    );
-    let sides = || {
-        queues
-            .iter()
-            .flat_map(|(queue, of)| [(*queue, 0, &of.live), (*queue, 1, &of.dead)])
-    };
-    let requeued =
-        sides().flat_map(|(queue, side, of)| of.requeued.iter().map(move |r| (queue, side, r)));
-    rows.put_all(
-        SECTION_REQUEUED,
-        requeued,
-        |w, (queue, side, (position, history))| {
-            w.u64(queue);
-            w.u64(side);
-            w.u64(*position);
-            write_history(w, history);
-        },
-    );
-    let claims =
-        sides().flat_map(|(queue, side, of)| of.claims.iter().map(move |c| (queue, side, c)));
-    rows.put_all(SECTION_CLAIMS, claims, |w, (queue, side, claim)| {
-        let (position, claim) = claim;
-        w.u64(queue);
-        w.u64(side);
-        w.u64(*position);
-        w.time(claim.visible_at);
-        write_history(w, &claim.history);
-    });
-}
-
-/// Restores one snapshot row of a shard's stream queues.
-pub(super) fn load(
-    queues: &mut BTreeMap<u64, ShardQueue>,
-    section: u8,
-    value: &[u8],
-) -> Result<(), RestoreError> {
-    let r = &mut Reader::new(value, "queue on a stream");
-    let bad = RestoreError::Row("queue on a stream");
-    while !r.is_empty() {
-        let queue = queues.get_mut(&r.u64()?).ok_or(bad.clone())?;
-        if section == SECTION_EXPIRED {
-            queue.expired_count = r.u64()?;
-            continue;
-        }
-        if section == SECTION_UNRECEIVED {
-            let (first, end) = (r.u64()?, r.u64()?);
-            if first >= end {
-                return Err(bad);
-            }
-            queue.live.unreceived.add(first, end);
-            continue;
-        }
-        let side = match r.u64()? {
-            0 => Side::Live,
-            1 => Side::Dead,
-            _ => return Err(bad),
-        };
-        let position = r.u64()?;
-        match section {
-            SECTION_REQUEUED => {
-                let history = read_history(r)?;
-                queue.side(side).requeued.insert(position, history);
-            }
-            SECTION_CLAIMS => {
-                let visible_at = r.time()?;
-                let history = read_history(r)?;
-                queue.side(side).claim(position, visible_at, history);
-            }
-            _ => return Err(bad),
-        }
-    }
-    Ok(())
-}
-
-fn write_history(w: &mut Writer, history: &ReceiveHistory) {
-    w.u64(u64::from(history.generation));
-    w.u64(u64::from(history.receives_at_restore));
-    w.time(history.first_received_at);
-}
-
-fn read_history(r: &mut Reader<'_>) -> Result<ReceiveHistory, RestoreError> {
-    Ok(ReceiveHistory {
-        generation: r.u32()?,
-        receives_at_restore: r.u32()?,
-        first_received_at: r.time()?,
-    })
 }

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use levada_types::Timestamp;
 
 use super::EXPIRY_INTERVAL_MS;
-use crate::snapshot::{QueueRows, Reader, RestoreError};
+use crate::snapshot::{Reader, RestoreError, Rows, UnchangedRange, list};
 
 /// The key prefix (section) of the snapshot rows.
 pub(crate) const SECTION_SAVINGS: u8 = 0x09;
@@ -15,6 +15,7 @@ pub(crate) const SECTION_SAVINGS: u8 = 0x09;
 pub(crate) struct Savings {
     /// The number of each expiry interval with a compressed batch, and the bytes saved in it. The oldest comes first.
     intervals: VecDeque<(u64, u64)>,
+    unchanged: UnchangedRange,
     total: u64,
 }
 
@@ -30,6 +31,7 @@ impl Savings {
 
     fn add_to_interval(&mut self, interval: u64, bytes: u64) {
         self.total = self.total.saturating_add(bytes);
+        self.unchanged.mark_changed(interval);
         match self.intervals.back_mut() {
             Some((last, saved)) if *last == interval => *saved = saved.saturating_add(bytes),
             _ => self.intervals.push_back((interval, bytes)),
@@ -47,13 +49,15 @@ impl Savings {
         }
     }
 
-    pub(super) fn encode(&self, rows: &mut QueueRows<'_>) {
-        rows.put_all(
-            SECTION_SAVINGS,
-            &self.intervals,
-            |row, (interval, saved)| {
-                row.u64(*interval);
-                row.u64(*saved);
+    pub(super) fn encode(&self, rows: &mut Rows) {
+        let intervals = (&self.intervals, &self.unchanged);
+        rows.put_deque(
+            list(SECTION_SAVINGS),
+            intervals,
+            |(interval, _)| *interval,
+            |w, (interval, saved)| {
+                w.u64(*interval);
+                w.u64(*saved);
             },
         );
     }

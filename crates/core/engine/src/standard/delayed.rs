@@ -1,10 +1,9 @@
 //! Delayed messages, stored as ranges of consecutive positions with the same due time.
 
-use std::collections::BTreeMap;
-
 use levada_types::Timestamp;
 
 use super::tenants::TenantId;
+use crate::snapshot::TrackedMap;
 
 /// Consecutive positions `[first, end)` of one tenant with the same due time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +17,7 @@ pub(super) struct DelayedRange {
 #[derive(Default)]
 pub(super) struct DelayedMessages {
     /// The ranges of delayed positions, keyed by due time and first position.
-    ranges: BTreeMap<(Timestamp, u64), DelayedRange>,
+    pub(super) ranges: TrackedMap<(Timestamp, u64), DelayedRange>,
     len: u64,
 }
 
@@ -37,13 +36,11 @@ impl DelayedMessages {
     /// time and tenant.
     pub(super) fn insert(&mut self, due: Timestamp, range: DelayedRange) {
         self.len = self.len.saturating_add(range.end - range.first);
-        let mut before = self.ranges.range_mut((due, 0)..(due, range.first));
-        match before.next_back() {
-            Some((_, b)) if b.end == range.first && b.tenant == range.tenant => b.end = range.end,
-            _ => {
-                self.ranges.insert((due, range.first), range);
-            }
-        }
+        let before = self.ranges.range((due, 0)..(due, range.first)).next_back();
+        let adjacent = before.filter(|(_, b)| b.end == range.first && b.tenant == range.tenant);
+        let first = adjacent.map_or(range.first, |(_, b)| b.first);
+        self.ranges
+            .insert((due, first), DelayedRange { first, ..range });
     }
 
     /// Removes and returns the range of messages whose delay ends first, if it has ended by `at`.

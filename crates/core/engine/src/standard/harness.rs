@@ -71,6 +71,7 @@ impl Harness {
     pub(super) fn propose(&mut self, proposal: Proposal) -> Vec<Outcome> {
         self.effects = Effects::default();
         let at = Timestamp::from_millis(self.now_ms);
+        let before = self.partition.snapshot();
         let outcomes = self.partition.apply(at, proposal, &mut self.effects);
         for sealed in &self.effects.sealed {
             let records = sealed.records.iter();
@@ -84,7 +85,7 @@ impl Harness {
             );
         }
         assert!(self.blocks.keys().copied().eq(self.partition.blocks()));
-        let rows = self.partition.snapshot();
+        let rows = crate::testing::check_changes(&mut self.partition, &before);
         assert!(
             rows.is_sorted_by(|a, b| a.0 < b.0),
             "keys are strictly increasing"

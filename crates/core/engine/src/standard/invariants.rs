@@ -152,7 +152,7 @@ fn check_tenants(tenants: &TenantQueues) {
         return;
     };
     assert!(!grouped.by_id.is_empty());
-    for (id, tenant) in &grouped.by_id {
+    for (id, tenant) in grouped.by_id.iter() {
         assert_eq!(grouped.by_group.get(&tenant.group), Some(id));
     }
     let all = std::iter::once(UNGROUPED).chain(grouped.by_id.keys().copied());

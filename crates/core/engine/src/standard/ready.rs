@@ -10,6 +10,7 @@ use levada_types::Timestamp;
 use super::RequeuedMessages;
 use super::tenants::TenantId;
 use crate::rank::DeliveryRank;
+use crate::snapshot::{Rows, TrackedMap};
 
 /// The receive count and first receive time of a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -55,7 +56,7 @@ pub(super) struct PickedMessage {
 /// Positions as disjoint, non-adjacent ranges `[first, end)`.
 #[derive(Default)]
 pub(crate) struct PositionRanges {
-    ranges: BTreeMap<u64, u64>,
+    ranges: TrackedMap<u64, u64>,
     len: u64,
 }
 
@@ -63,7 +64,7 @@ impl PositionRanges {
     /// Adds `[first, end)`, which must not overlap an existing range.
     pub(crate) fn add(&mut self, mut first: u64, mut end: u64) {
         self.len = self.len.saturating_add(end - first);
-        if let Some((before, before_end)) = self.ranges.range_mut(..first).next_back()
+        if let Some((before, before_end)) = self.ranges.range(..first).next_back()
             && *before_end == first
         {
             first = *before;
@@ -132,6 +133,15 @@ impl PositionRanges {
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
         self.ranges.iter().map(|(first, end)| (*first, *end))
+    }
+
+    /// Writes one row for each changed range: the ID of the tenant or stream queue, the first position and the end.
+    pub(crate) fn encode(&self, rows: &mut Rows, owner: u64) {
+        rows.put_map((), &self.ranges, |rows, first, end| {
+            rows.write((), |w| {
+                [owner, *first, *end].into_iter().for_each(|n| w.u64(n))
+            });
+        });
     }
 
     /// Iterates over the log positions that are at least `from`, in ascending order.

@@ -1,14 +1,15 @@
 //! The messages of one tenant whose claims ended without a delete, indexed by position and by delivery order.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use super::ready::ReceiveHistory;
 use crate::rank::DeliveryRank;
+use crate::snapshot::TrackedMap;
 
 /// A tenant's messages that became visible again because their claims ended without a delete.
 #[derive(Default)]
 pub(super) struct RequeuedMessages {
-    by_position: BTreeMap<u64, (ReceiveHistory, DeliveryRank)>,
+    pub(super) by_position: TrackedMap<u64, (ReceiveHistory, DeliveryRank)>,
     /// The delivery order: (rank, position) of each message.
     order: BTreeSet<(DeliveryRank, u64)>,
 }

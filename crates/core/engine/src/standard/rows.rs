@@ -5,12 +5,12 @@
 use levada_types::Timestamp;
 
 use super::delayed::DelayedRange;
-use super::ready::ReceiveHistory;
+use super::ready::{ReadyMessages, ReceiveHistory};
 use super::send_times::SendTimeRange;
 use super::tenants::{TenantId, UNGROUPED};
 use super::{ClaimState, StandardQueue};
 use crate::rank::DeliveryRank;
-use crate::snapshot::{QueueRows, Reader, RestoreError, Writer};
+use crate::snapshot::{Reader, RestoreError, Rows, Writer, list, single};
 
 /// Snapshot section with the last assigned tenant ID, if any.
 const SECTION_LAST_TENANT: u8 = 0x40;
@@ -18,7 +18,7 @@ const SECTION_LAST_TENANT: u8 = 0x40;
 const SECTION_TENANTS: u8 = 0x41;
 /// Snapshot section with the ranges of positions that were never received. Fields: tenant, first, end.
 const SECTION_UNRECEIVED: u8 = 0x42;
-/// Snapshot section with the requeued messages that have no delivery rank. Fields: tenant, position, receive history.
+/// Like `SECTION_REQUEUED_WITH_RANK`, without the rank. Only releases up to 0.4.0 write this section.
 const SECTION_REQUEUED: u8 = 0x43;
 /// Snapshot section with the claims. Fields: position, visibility deadline, receive time, receive history, tenant.
 const SECTION_CLAIMS: u8 = 0x44;
@@ -26,7 +26,7 @@ const SECTION_CLAIMS: u8 = 0x44;
 const SECTION_DELAYED: u8 = 0x45;
 /// Snapshot section with the original send times of dead letters. Fields: first, end, epoch second, tenant.
 const SECTION_SEND_TIMES: u8 = 0x46;
-/// Snapshot section with the requeued messages that have a delivery rank. Fields: tenant, position, history, rank.
+/// Snapshot section with the requeued messages. Fields: tenant, position, history, rank.
 const SECTION_REQUEUED_WITH_RANK: u8 = 0x47;
 /// Snapshot section with the sequence number of the most recently assigned `DeliveryRank`, if any.
 const SECTION_LAST_SEQUENCE: u8 = 0x48;
@@ -35,78 +35,96 @@ const SECTION_EXPLICIT_TIMEOUTS: u8 = 0x49;
 
 impl StandardQueue {
     /// Writes the queue's state to a snapshot, in the key sections 0x40-0x7f.
-    pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
-        if self.tenants.last_id > 0 {
-            let mut w = Writer::default();
-            w.u64(self.tenants.last_id);
-            rows.put(SECTION_LAST_TENANT, 0, w.finish());
+    pub(crate) fn encode(&self, rows: &mut Rows) {
+        let counters = [
+            (SECTION_LAST_TENANT, self.tenants.last_id),
+            (SECTION_LAST_SEQUENCE, self.tenants.rank_allocator.last),
+        ];
+        for (section, last) in counters.into_iter().filter(|(_, last)| *last > 0) {
+            rows.write(single(section), |w| w.u64(last));
         }
-        let grouped = self.tenants.grouped.iter().flat_map(|t| &t.by_id);
-        rows.put_all(SECTION_TENANTS, grouped.clone(), |w, (id, tenant)| {
-            w.u64(*id);
-            w.bytes(tenant.group.as_bytes());
+        self.encode_tenants(rows);
+        let claims = rows.changed_keys(&self.claims.changes);
+        rows.put_changed(
+            list(SECTION_CLAIMS),
+            &self.claims,
+            &claims,
+            |rows, position, claim| {
+                rows.write((), |w| {
+                    w.u64(*position);
+                    w.time(claim.visible_at);
+                    w.time(claim.received_at);
+                    write_history(w, &claim.history);
+                    w.u64(claim.tenant);
+                });
+            },
+        );
+        rows.put_changed(
+            list(SECTION_EXPLICIT_TIMEOUTS),
+            &self.claims,
+            &claims,
+            |rows, position, claim| {
+                if claim.has_explicit_timeout {
+                    rows.write((), |w| w.u64(*position));
+                }
+            },
+        );
+        rows.put_map(
+            list(SECTION_DELAYED),
+            &self.delayed.ranges,
+            |rows, (due, _), range| {
+                rows.write((), |w| {
+                    w.time(*due);
+                    w.u64(range.first);
+                    w.u64(range.end);
+                    w.u64(range.tenant);
+                });
+            },
+        );
+        rows.put_map(
+            list(SECTION_SEND_TIMES),
+            &self.send_times.by_position,
+            |rows, _, range| {
+                rows.write((), |w| {
+                    w.u64(range.first);
+                    w.u64(range.end);
+                    w.u64(range.sent_second);
+                    w.u64(range.tenant);
+                });
+            },
+        );
+    }
+
+    /// The messages without a group have their own key prefix, which sorts before that of the other tenants.
+    fn encode_tenants(&self, rows: &mut Rows) {
+        let (unreceived, requeued) = (list(SECTION_UNRECEIVED), list(SECTION_REQUEUED_WITH_RANK));
+        let ungrouped = &self.tenants.ungrouped;
+        rows.within((unreceived, 0_u8), |rows| {
+            ungrouped.unreceived.encode(rows, UNGROUPED)
         });
-        let ungrouped = std::iter::once((UNGROUPED, &self.tenants.ungrouped));
-        let ready = ungrouped.chain(grouped.map(|(id, tenant)| (*id, &tenant.ready)));
-        let unreceived = ready
-            .clone()
-            .flat_map(|(id, of)| of.unreceived.iter().map(move |range| (id, range)));
-        rows.put_all(SECTION_UNRECEIVED, unreceived, |w, (id, (first, end))| {
-            w.u64(id);
-            w.u64(first);
-            w.u64(end);
+        rows.within((requeued, 0_u8), |rows| {
+            encode_requeued(rows, UNGROUPED, ungrouped)
         });
-        let requeued = || {
-            let all = ready.clone();
-            all.flat_map(|(id, of)| of.requeued.iter().map(move |one| (id, one)))
+        let Some(grouped) = &self.tenants.grouped else {
+            return;
         };
-        let has_rank = |rank: &DeliveryRank| *rank != DeliveryRank::default();
-        let unranked = requeued().filter(|(_, (.., p))| !has_rank(p));
-        rows.put_all(SECTION_REQUEUED, unranked, |w, (id, requeued)| {
-            let (position, history, _) = requeued;
-            w.u64(id);
-            w.u64(position);
-            write_history(w, &history);
+        let (tenants, changed) = (&grouped.by_id, rows.changed_keys(&grouped.by_id.changes));
+        rows.put_changed(
+            list(SECTION_TENANTS),
+            tenants,
+            &changed,
+            |rows, id, tenant| {
+                rows.write((), |w| {
+                    w.u64(*id);
+                    w.bytes(tenant.group.as_bytes());
+                });
+            },
+        );
+        rows.put_changed((unreceived, 1_u8), tenants, &changed, |rows, id, tenant| {
+            tenant.ready.unreceived.encode(rows, *id)
         });
-        rows.put_all(SECTION_CLAIMS, &self.claims, |w, (position, claim)| {
-            w.u64(*position);
-            w.time(claim.visible_at);
-            w.time(claim.received_at);
-            write_history(w, &claim.history);
-            w.u64(claim.tenant);
-        });
-        rows.put_all(SECTION_DELAYED, self.delayed.iter(), |w, (due, range)| {
-            w.time(due);
-            w.u64(range.first);
-            w.u64(range.end);
-            w.u64(range.tenant);
-        });
-        rows.put_all(SECTION_SEND_TIMES, self.send_times.iter(), |w, range| {
-            w.u64(range.first);
-            w.u64(range.end);
-            w.u64(range.sent_second);
-            w.u64(range.tenant);
-        });
-        let ranked = requeued().filter(|(_, (.., p))| has_rank(p));
-        rows.put_all(SECTION_REQUEUED_WITH_RANK, ranked, |w, (id, requeued)| {
-            let (position, history, rank) = requeued;
-            w.u64(id);
-            w.u64(position);
-            write_history(w, &history);
-            w.u64(rank.after);
-            w.u64(rank.sequence);
-        });
-        if self.tenants.rank_allocator.last > 0 {
-            let mut w = Writer::default();
-            w.u64(self.tenants.rank_allocator.last);
-            rows.put(SECTION_LAST_SEQUENCE, 0, w.finish());
-        }
-        let explicit = self
-            .claims
-            .iter()
-            .filter(|(_, claim)| claim.has_explicit_timeout);
-        rows.put_all(SECTION_EXPLICIT_TIMEOUTS, explicit, |w, (position, _)| {
-            w.u64(*position)
+        rows.put_changed((requeued, 1_u8), tenants, &changed, |rows, id, tenant| {
+            encode_requeued(rows, *id, &tenant.ready)
         });
     }
 
@@ -194,6 +212,22 @@ impl StandardQueue {
         self.tenants.restore_claim(tenant);
         Ok(())
     }
+}
+
+fn encode_requeued(rows: &mut Rows, tenant: TenantId, ready: &ReadyMessages) {
+    rows.put_map(
+        (),
+        &ready.requeued.by_position,
+        |rows, position, (history, rank)| {
+            rows.write((), |w| {
+                w.u64(tenant);
+                w.u64(*position);
+                write_history(w, history);
+                w.u64(rank.after);
+                w.u64(rank.sequence);
+            });
+        },
+    );
 }
 
 fn write_history(w: &mut Writer, history: &ReceiveHistory) {

@@ -4,12 +4,13 @@
 //! The times are stored as ranges of consecutive positions with the same tenant and send second. A range may include
 //! deleted positions. It is removed when it expires, or when no position up to its end is live.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use levada_types::Timestamp;
 
 use super::tenants::TenantId;
 use crate::log::expiry;
+use crate::snapshot::TrackedMap;
 
 /// Consecutive positions `[first, end)` of one tenant that were sent in the same second.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -23,7 +24,7 @@ pub(super) struct SendTimeRange {
 /// The original send times of a queue's dead letters, indexed by position and by time.
 #[derive(Default)]
 pub(super) struct OriginalSendTimes {
-    by_position: BTreeMap<u64, SendTimeRange>,
+    pub(super) by_position: TrackedMap<u64, SendTimeRange>,
     /// (send second, first position) of each entry of `by_position`.
     by_time: BTreeSet<(u64, u64)>,
 }
@@ -31,15 +32,12 @@ pub(super) struct OriginalSendTimes {
 impl OriginalSendTimes {
     /// Records the original send time, in epoch seconds, of the newest message in the log.
     pub(super) fn push(&mut self, sent_second: u64, position: u64, tenant: TenantId) {
-        if let Some(mut last) = self.by_position.last_entry() {
-            let range = last.get_mut();
-            if range.end == position && range.sent_second == sent_second && range.tenant == tenant {
-                range.end = position + 1;
-                return;
-            }
-        }
+        let last = self.by_position.values().next_back();
+        let adjacent = last.filter(|last| {
+            (last.end, last.sent_second, last.tenant) == (position, sent_second, tenant)
+        });
         self.insert(SendTimeRange {
-            first: position,
+            first: adjacent.map_or(position, |last| last.first),
             end: position + 1,
             sent_second,
             tenant,
@@ -70,16 +68,14 @@ impl OriginalSendTimes {
 
     /// Removes the send times whose positions are all below `live_from`.
     pub(super) fn trim(&mut self, live_from: u64) {
-        while let Some(range) = self.by_position.first_entry() {
-            if range.get().end > live_from {
-                return;
-            }
-            let range = range.remove();
+        while self
+            .by_position
+            .values()
+            .next()
+            .is_some_and(|range| range.end <= live_from)
+            && let Some((_, range)) = self.by_position.pop_first()
+        {
             self.by_time.remove(&(range.sent_second, range.first));
         }
-    }
-
-    pub(super) fn iter(&self) -> impl Iterator<Item = SendTimeRange> + '_ {
-        self.by_position.values().copied()
     }
 }

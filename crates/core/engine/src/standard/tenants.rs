@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::ready::{PickedMessage, ReadyMessages, ReceiveHistory};
 use crate::rank::{DeliveryRank, RankAllocator};
+use crate::snapshot::TrackedMap;
 
 /// Identifies a tenant. IDs are assigned in order of first appearance, and never reused.
 pub(super) type TenantId = u64;
@@ -27,7 +28,7 @@ pub(super) struct Tenant {
 /// The tenants of a queue that uses groups.
 pub(super) struct GroupedTenants {
     /// Every tenant with a group that has a message in any state. Excludes [`UNGROUPED`].
-    pub(super) by_id: BTreeMap<TenantId, Tenant>,
+    pub(super) by_id: TrackedMap<TenantId, Tenant>,
     pub(super) by_group: BTreeMap<Box<str>, TenantId>,
     /// The delivery order: (in-flight count, rank of the next message, tenant) of each tenant with a ready message,
     /// including [`UNGROUPED`].
@@ -48,7 +49,7 @@ pub(super) struct TenantIndexKeys {
 impl GroupedTenants {
     fn new() -> Self {
         Self {
-            by_id: BTreeMap::new(),
+            by_id: TrackedMap::default(),
             by_group: BTreeMap::new(),
             order: BTreeSet::new(),
             lowest: BTreeSet::new(),

@@ -26,6 +26,7 @@ use crate::blobs::Blobs;
 use crate::proto::{
     IndexConfig, ItemWrite, KeySchema, Returned, TableConfig, WriteResult, WriteStatus, item_write,
 };
+use crate::snapshot::TrackedMap;
 use condition::Condition;
 pub(crate) use feed::FEED_RETENTION_HOURS;
 use key::Key;
@@ -38,7 +39,7 @@ pub(crate) struct Table {
     pub(crate) config: TableConfig,
     /// Empty unless the table is a blob store.
     pub(crate) blobs: Blobs,
-    rows: BTreeMap<Key, Row>,
+    rows: TrackedMap<Key, Row>,
     /// One map from index key to row key for each index, in the order of the configuration.
     indexes: Vec<BTreeMap<Key, Key>>,
     /// The total size of the items, as DynamoDB counts it.
@@ -132,7 +133,7 @@ impl Table {
                 ..config.clone()
             },
             blobs: Blobs::new(ResourceId(config.table)),
-            rows: BTreeMap::new(),
+            rows: TrackedMap::default(),
             indexes: Vec::new(),
             bytes: 0,
             local_writes: 0,

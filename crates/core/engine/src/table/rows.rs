@@ -4,21 +4,20 @@
 use levada_types::attribute::decode_item;
 
 use super::{Row, Table, index_entry_key, key};
-use crate::snapshot::{QueueRows, Reader, RestoreError};
+use crate::snapshot::{Reader, RestoreError, Rows, list_of_bytes, single};
 
 /// The section tags in the keys of a table's snapshot rows. They differ from the tags of queues and shards.
 pub(crate) const SECTION_TABLE: u8 = 0x07;
 pub(crate) const SECTION_TABLE_ROWS: u8 = 0x08;
 
 impl Table {
-    pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
-        rows.put(
-            SECTION_TABLE,
-            0,
-            prost::Message::encode_to_vec(&self.config),
+    pub(crate) fn encode(&self, rows: &mut Rows) {
+        rows.put_message(single(SECTION_TABLE), &self.config);
+        rows.put_map(
+            list_of_bytes(SECTION_TABLE_ROWS),
+            &self.rows,
+            |rows, _, row| rows.put((), &row.item),
         );
-        let items = self.rows.values().map(|row| &row.item);
-        rows.put_all_sliced(SECTION_TABLE_ROWS, items);
         self.blobs.encode(rows);
     }
 

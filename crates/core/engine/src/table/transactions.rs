@@ -1,12 +1,12 @@
 //! The idempotency tokens of recent transactions. A request with a known token is not executed again.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use levada_types::Timestamp;
 use levada_types::limits::TRANSACTION_TOKEN_MS;
 
-use crate::snapshot::{Reader, RestoreError, Rows, Table, Writer};
+use crate::snapshot::{Reader, RestoreError, Rows, Table, TrackedMap};
 
 /// Maximum number of stored tokens. Beyond it, the oldest is evicted.
 const TOKENS_MAX: usize = 65_536;
@@ -26,7 +26,7 @@ pub(crate) enum TokenStatus {
 #[derive(Default)]
 pub(crate) struct Transactions {
     /// By token: the time of the transaction, and the fingerprint of its request.
-    by_token: BTreeMap<Bytes, (Timestamp, Bytes)>,
+    by_token: TrackedMap<Bytes, (Timestamp, Bytes)>,
     by_time: BTreeSet<(Timestamp, Bytes)>,
 }
 
@@ -61,12 +61,16 @@ impl Transactions {
     }
 
     pub(crate) fn encode(&self, rows: &mut Rows) {
-        for (token, (at, fingerprint)) in &self.by_token {
-            let mut w = Writer::default();
-            w.time(*at);
-            w.bytes(fingerprint);
-            rows.put(Table::Transaction, token, w.finish());
-        }
+        rows.put_map(
+            Table::Transaction,
+            &self.by_token,
+            |rows, _, (at, fingerprint)| {
+                rows.write((), |w| {
+                    w.time(*at);
+                    w.bytes(fingerprint);
+                });
+            },
+        );
     }
 
     /// Loads one idempotency token from a snapshot row of `Table::Transaction`.

@@ -6,12 +6,11 @@
 
 mod pages;
 
-use std::collections::BTreeMap;
-
+use bytes::Bytes;
 use levada_types::{PartitionId, ResourceId, Timestamp};
 
 use crate::proto::{CompleteDeletion, TieredObject};
-use crate::snapshot::{QueueRows, RestoreError, Rows, Table, key_field};
+use crate::snapshot::{RestoreError, Rows, Table, TrackedMap, key_field, single};
 use pages::{ObjectIndex, Page};
 
 /// The section tags in the keys of a shard's snapshot rows for tiered storage.
@@ -82,19 +81,18 @@ impl ShardTier {
         }
     }
 
-    pub(crate) fn encode(&self, rows: &mut QueueRows<'_>) {
-        if let Some(key) = self.key {
-            rows.put(SECTION_KEY, 0, key.to_vec());
+    pub(crate) fn encode(&self, rows: &mut Rows) {
+        if let Some(key) = &self.key {
+            rows.put(single(SECTION_KEY), &Bytes::copy_from_slice(key));
         }
         if let Some(object) = &self.pending {
             rows.put(
-                SECTION_PENDING_UPLOAD,
-                0,
-                Page::from_object(object).encoded(),
+                single(SECTION_PENDING_UPLOAD),
+                &Page::from_object(object).encoded(),
             );
         }
         for page in self.objects.pages() {
-            rows.put(SECTION_OBJECTS, page.oldest().first, page.encoded());
+            rows.put((SECTION_OBJECTS, page.oldest().first), &page.encoded());
         }
     }
 
@@ -121,7 +119,7 @@ impl ShardTier {
 
 /// Batches of objects to delete from the store, by due time and the id of their first object.
 #[derive(Default)]
-pub(crate) struct Deletions(BTreeMap<(Timestamp, u64), Page>);
+pub(crate) struct Deletions(TrackedMap<(Timestamp, u64), Page>);
 
 impl Deletions {
     fn push(&mut self, due: Timestamp, page: Page) {
@@ -148,10 +146,9 @@ impl Deletions {
     }
 
     pub(crate) fn encode(&self, rows: &mut Rows) {
-        for ((due, id), page) in &self.0 {
-            let key = [due.as_millis(), *id, page.oldest().log].map(u64::to_be_bytes);
-            rows.put(Table::Deletion, key.as_flattened(), page.encoded());
-        }
+        rows.put_map(Table::Deletion, &self.0, |rows, _, page| {
+            rows.put(page.oldest().log, &page.encoded())
+        });
     }
 
     pub(crate) fn load(

@@ -80,12 +80,14 @@ impl Fixture {
             ..Default::default()
         };
         self.effects = Effects::default();
+        let before = self.partition.snapshot();
         let outcomes = self.partition.apply(
             Timestamp::from_millis(self.now_ms),
             proposal,
             &mut self.effects,
         );
-        let (rows, usage) = (self.partition.snapshot(), self.partition.tier_usage(9));
+        let rows = crate::testing::check_changes(&mut self.partition, &before);
+        let usage = self.partition.tier_usage(9);
         self.partition = Partition::restore(PartitionId(1), rows.clone()).unwrap();
         assert_eq!(
             (self.partition.snapshot(), self.partition.tier_usage(9)),

@@ -68,7 +68,7 @@ fn outbox_items_survive_a_snapshot_round_trip() {
         published,
     );
     transfers.set_applied(PartitionId(2), 12);
-    let mut rows = Rows::new(crate::testing::current_format());
+    let mut rows = Rows::new(crate::snapshot::Selection::Snapshot);
     transfers.encode(&mut rows);
     let mut back = Transfers::default();
     for (key, value) in rows.finish() {

@@ -1,5 +1,6 @@
 //! Tests of the state machine through its public interface. They share one binary, to reduce compile and link time.
 
+mod changes;
 mod compressed_batches;
 mod fan_out;
 mod listing;

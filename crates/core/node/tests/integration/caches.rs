@@ -8,7 +8,9 @@ use levada_broker::{Broker, Queue, ReceiveOptions};
 use levada_engine::proto::{CreateQueue, NewMessage};
 use levada_node::{Environment, Node, NodeOptions, StorePaths, Stores};
 use levada_replica::Blocking;
-use levada_storage::{BlockOptions, BlockStore, CheckpointStore, LogOptions, LogStore};
+use levada_storage::{
+    BlockOptions, BlockStore, CheckpointOptions, CheckpointStore, LogOptions, LogStore,
+};
 use levada_types::{AccountId, Region};
 
 use crate::cluster::wait_ready;
@@ -31,7 +33,10 @@ async fn start(dir: &tempfile::TempDir) -> (Node, Arc<LogStore>, Arc<BlockStore>
         Ok(Stores {
             log,
             blocks,
-            checkpoints: Arc::new(CheckpointStore::open(&paths.checkpoints).expect("sled")),
+            checkpoints: Arc::new(
+                CheckpointStore::open(&paths.checkpoints, CheckpointOptions::default())
+                    .expect("sled"),
+            ),
         })
     };
     let mut environment = Environment {

@@ -37,7 +37,7 @@ impl Group {
         self.applied.add_cut_point(index)
     }
 
-    /// Returns the serialized state at a backup's cut point. Returns `None` if the replica has not reached that log
+    /// Returns the captured state at a backup's cut point. Returns `None` if the replica has not reached that log
     /// index, or skipped it by installing a snapshot. Blocks the thread.
     pub fn freeze(&self, point: &CutPoint) -> Option<Arc<FrozenState>> {
         self.applied.freeze_cut_points();

@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::{Arc, MutexGuard, OnceLock, Weak};
 
-use super::{AppliedState, State, block_id};
+use super::{AppliedState, State};
 use crate::backup::{CutPoint, FrozenState};
 
 impl State {
@@ -32,7 +32,7 @@ impl AppliedState {
         point
     }
 
-    /// Serializes the current state if a cut point refers to it. Blocks the thread.
+    /// Captures the current state if a cut point refers to it. Blocks the thread.
     pub(crate) fn freeze_cut_points(&self) {
         let mut state = self.lock();
         let (index, due) = (
@@ -45,21 +45,17 @@ impl AppliedState {
         if due.is_empty() {
             return;
         }
-        let blocks = state.partition.blocks().into_iter();
-        let blocks: Vec<_> = blocks.map(|block| block_id(self.id, block)).collect();
         let frozen = Arc::new(FrozenState {
             applied_index: index,
-            rows: state.partition.snapshot(),
             objects: state.partition.tiered_objects().collect(),
-            _pin: self.blocks.pin(&blocks),
-            blocks,
+            state: self.capture(&mut state),
         });
         for point in due {
             point.frozen.get_or_init(|| frozen.clone());
         }
     }
 
-    /// Locks the state in order to apply an entry. First serializes the state if a cut point refers to the current
+    /// Locks the state in order to apply an entry. First captures the state if a cut point refers to the current
     /// index.
     pub(super) async fn lock_for_apply(self: &Arc<Self>) -> io::Result<MutexGuard<'_, State>> {
         loop {

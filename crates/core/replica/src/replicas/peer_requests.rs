@@ -17,6 +17,7 @@ use super::Replicas;
 use crate::codec::Vote;
 use crate::config::TypeConfig;
 use crate::group::{Group, ProposeError};
+use crate::incoming_snapshots::IncomingSnapshots;
 use crate::log_store::GroupLog;
 use crate::network::{self, error_code, method};
 use crate::receive_limit::ReceiveLimit;
@@ -80,17 +81,15 @@ impl Replicas {
                 let begin: proto::SnapshotBegin =
                     codec::decode(body, "snapshot").map_err(malformed)?;
                 self.check_recipient(begin.to)?;
-                self.incoming
-                    .begin(from, partition, begin)
-                    .map_err(malformed)
+                self.receive(move |incoming| incoming.begin(from, partition, begin))
+                    .await
             }
             method::SNAPSHOT_CHUNK => {
                 let bytes = body.len();
                 let chunk = codec::decode(body, "snapshot part").map_err(malformed)?;
                 let reply = self
-                    .incoming
-                    .add_chunk(from, partition, chunk)
-                    .map_err(malformed)?;
+                    .receive(move |incoming| incoming.add_chunk(from, partition, chunk))
+                    .await?;
                 let disk = ReceiveLimit::wait_for_disk(|| self.blocks.unwritten_bytes());
                 futures::future::join(self.receive_limit.throttle_snapshot(partition, bytes), disk)
                     .await;
@@ -98,9 +97,16 @@ impl Replicas {
             }
             method::SNAPSHOT_END => {
                 let end = codec::decode(body, "snapshot end").map_err(malformed)?;
-                let (vote, snapshot) =
-                    self.incoming.end(from, partition, end).map_err(malformed)?;
-                let vote = group.install(vote, snapshot).await.map_err(stopped_error)?;
+                let snapshot = self
+                    .receive(move |incoming| incoming.end(from, partition, end))
+                    .await?;
+                let vote = group.install(snapshot).await.map_err(|reason| {
+                    match group.checkpoint_failure() {
+                        // This code makes the leader wait before it tries again.
+                        Some(_) => RemoteError::new(error_code::DISK_FULL, reason),
+                        None => stopped_error(reason),
+                    }
+                })?;
                 self.receive_limit.record_snapshot_installed(partition);
                 let vote = Some(codec::vote_to_proto(&vote));
                 Ok(proto::SnapshotReply { vote }.encode_to_vec().into())
@@ -110,6 +116,21 @@ impl Replicas {
                 format!("unknown RPC method: {other}"),
             )),
         }
+    }
+
+    /// Runs a step of a snapshot transfer on a blocking thread.
+    async fn receive<T: Send + 'static>(
+        &self,
+        step: impl FnOnce(&IncomingSnapshots) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, RemoteError> {
+        let incoming = self.incoming.clone();
+        self.options
+            .host
+            .blocking
+            .run(move || step(&incoming))
+            .await
+            .flatten()
+            .map_err(malformed)
     }
 
     async fn heartbeat(

@@ -61,7 +61,7 @@ fn write_test_data(dir: &DataDir) {
     let blocks = BlockStore::open(&dir.blocks_path(), options).unwrap();
     blocks.put(BLOCK, vec![(5, SECRET.into())]);
     blocks.sync_all().unwrap();
-    let checkpoints = CheckpointStore::open(&dir.checkpoints_path()).unwrap();
+    let checkpoints = open_checkpoints(dir, cipher);
     let meta = CheckpointMeta {
         applied_index: 6,
         opaque: Bytes::new(),
@@ -70,10 +70,16 @@ fn write_test_data(dir: &DataDir) {
         (Bytes::from_static(b"a name"), SECRET.into()),
         (Bytes::from_static(b"b"), Bytes::new()),
     ];
-    checkpoints
-        .with_cipher(cipher.cloned())
-        .save(P, meta, &rows)
-        .unwrap();
+    let changes = Changes::new(rows.to_vec(), Vec::new());
+    checkpoints.save(P, meta, &changes, u64::MAX).unwrap();
+}
+
+fn open_checkpoints(dir: &DataDir, cipher: Option<&Arc<Cipher>>) -> CheckpointStore {
+    CheckpointStore::open(
+        &dir.checkpoints_path(),
+        CheckpointOptions::with_cipher(cipher.cloned()),
+    )
+    .unwrap()
 }
 
 /// Asserts that the stores contain the data from `write_test_data`.
@@ -89,17 +95,10 @@ fn assert_test_data(dir: &DataDir) {
     };
     let blocks = BlockStore::open(&dir.blocks_path(), options).unwrap();
     assert_eq!(blocks.read(BLOCK, 5).unwrap(), SECRET);
-    let checkpoints = CheckpointStore::open(&dir.checkpoints_path()).unwrap();
-    let found = checkpoints
-        .with_cipher(cipher.cloned())
-        .load(P)
-        .unwrap()
-        .unwrap();
-    assert_eq!(
-        (&found.rows[0].0[..], &found.rows[0].1[..]),
-        (&b"a name"[..], SECRET)
-    );
-    assert_eq!(found.rows.len(), 2);
+    let found = open_checkpoints(dir, cipher).base(P);
+    let rows: Vec<_> = found.pages.read_rows(|rows| rows.collect()).unwrap();
+    assert_eq!((&rows[0].0[..], &rows[0].1[..]), (&b"a name"[..], SECRET));
+    assert_eq!(rows.len(), 2);
 }
 
 /// Whether any file under `dir` contains the given bytes.

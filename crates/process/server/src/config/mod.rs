@@ -150,7 +150,7 @@ pub struct Config {
     /// Tiered storage, if it is enabled.
     pub tiering: Option<Tiering>,
     /// The background verification of stored data.
-    pub scrub: levada_broker::ScrubOptions,
+    pub scrub: levada_node::ScrubOptions,
     /// When an upgrade becomes final.
     pub upgrade: levada_node::UpgradeOptions,
     /// Message tracing.

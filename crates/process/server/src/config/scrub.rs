@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use levada_broker::{ScrubOptions, ScrubSchedule};
+use levada_node::{ScrubOptions, ScrubSchedule};
 use serde::{Deserialize, Deserializer};
 
 use super::fields::within;

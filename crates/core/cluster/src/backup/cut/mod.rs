@@ -17,7 +17,6 @@ use levada_types::{NodeId, PartitionId};
 pub(crate) use self::peer::handle_request;
 use self::peer::{CommitIndexes, CutError, Request, call};
 pub(crate) use self::registry::CutRegistry;
-use super::remote;
 use crate::Cluster;
 use crate::operations::OperationError;
 
@@ -49,10 +48,10 @@ async fn try_take_cut(cluster: &Cluster, id: u64, pause_ms: u64) -> Result<(), C
     // cross the network. Otherwise the leader does.
     let (mut local, mut holders) = (BTreeMap::new(), BTreeMap::new());
     for route in router.routes() {
-        let (partition, leader) = (
-            route.partition(),
-            remote::leader(&route).map_err(CutError::retryable)?,
-        );
+        let partition = route.partition();
+        let leader = route
+            .leader()
+            .ok_or_else(|| CutError::retryable(format!("{partition} currently has no leader")))?;
         by_leader.entry(leader).or_default().push(partition.0);
         let group = route.serving_group();
         holders.insert(

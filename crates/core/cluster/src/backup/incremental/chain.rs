@@ -1,6 +1,8 @@
 //! A partition's stored state, as a chain of deltas of bounded length.
 
 use bytes::Bytes;
+use levada_storage::checkpoint::Page;
+use levada_types::rows::Row;
 use prost::Message;
 
 use super::delta::Delta;
@@ -28,6 +30,9 @@ pub(super) struct PartitionState {
     /// The payloads that could not be read, and are stored as placeholders. The next backup requests them again.
     #[prost(message, repeated, tag = "3")]
     pub(super) gaps: Vec<PayloadId>,
+    /// The pages that `image` lists, in the same order.
+    #[prost(bytes = "bytes", repeated, tag = "4")]
+    pub(super) pages: Vec<Bytes>,
 }
 
 impl PartitionState {
@@ -40,6 +45,18 @@ impl PartitionState {
         let state = Self::decode(bytes).map_err(invalid)?;
         let image = Image::decode(state.image.clone()).map_err(invalid)?;
         Ok((state, image))
+    }
+
+    /// The partition's rows; `None` if they are malformed.
+    pub(super) fn rows(&self, image: &Image) -> Option<Vec<Row>> {
+        let mut rows = image
+            .rows()
+            .filter(|_| self.pages.len() == image.page_ids().len())?;
+        for page in &self.pages {
+            // Copy the page, so that one row does not keep the whole state in memory.
+            rows.extend(Page(Bytes::copy_from_slice(page)).rows()?);
+        }
+        Some(rows)
     }
 
     /// For each pack, the number of bytes that this state's payloads and the deltas in `links` occupy.

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 
 use bytes::Bytes;
 use levada_replica::proto::{Block, SnapshotChunk};
+use levada_storage::checkpoint::{Page, PageId};
 use prost::Message as _;
 use serde_json::{Value, json};
 
@@ -87,12 +88,13 @@ impl<'a> Snapshot<'a> {
             step,
             allows_gaps: true,
             has_cut: false,
+            has_pages: true,
             allows_secrets: self.allows_secrets,
         };
         self.node.call("backup/fetch", &json!(request))
     }
 
-    /// Downloads the partition's image (its serialized rows and payload IDs). Chunks that also occur in the `previous`
+    /// Downloads the partition's image (its page IDs and payload IDs). Chunks that also occur in the `previous`
     /// image are reused instead of fetched.
     pub(super) fn image(&self, info: ImageInfo, previous: &[u8]) -> Result<Bytes, BackupError> {
         let mut list = Vec::new();
@@ -140,6 +142,36 @@ impl<'a> Snapshot<'a> {
             image[offset..offset + length].copy_from_slice(bytes);
         }
         Ok(())
+    }
+
+    /// Returns the pages with these IDs, and downloads those that are not among the `known` ones.
+    pub(super) fn pages(
+        &self,
+        ids: &[PageId],
+        mut known: HashMap<PageId, Bytes>,
+    ) -> Result<Vec<Bytes>, BackupError> {
+        let missing =
+            Vec::from_iter((0..ids.len()).filter(|index| !known.contains_key(&ids[*index])));
+        let mut rest = &missing[..];
+        while !rest.is_empty() {
+            let batch = rest[..rest.len().min(ITEMS_PER_REQUEST_MAX)].to_vec();
+            let pages = SnapshotChunk::decode(self.fetch(FetchAction::Pages(batch))?)
+                .map_err(invalid_response)?
+                .pages;
+            rest = rest
+                .get(pages.len()..)
+                .filter(|_| !pages.is_empty())
+                .ok_or_else(|| invalid_response("unexpected number of pages"))?;
+            known.extend(
+                pages
+                    .into_iter()
+                    .map(|page| (Page(page.clone()).id(), page)),
+            );
+        }
+        let pages = ids.iter().map(|id| known.remove(id));
+        pages
+            .collect::<Option<_>>()
+            .ok_or_else(|| invalid_response("a page's checksum does not match"))
     }
 
     /// Fetches one batch of payloads: those for a non-empty prefix of `indexes`.

@@ -1,4 +1,5 @@
-//! A backup set in a directory. A file is synced under a temporary name and then hard-linked, which never overwrites.
+//! A backup set in a directory. A file is synced under a temporary name and then renamed, or hard-linked if it
+//! must not replace another.
 
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder, File};
@@ -39,7 +40,7 @@ impl Store for PathBuf {
         Ok(bytes.into())
     }
 
-    fn create(&self, name: &str, bytes: Bytes) -> io::Result<()> {
+    fn write(&self, name: &str, bytes: Bytes, may_replace: bool) -> io::Result<()> {
         let path = self.join(name);
         let folder = path.parent().unwrap_or(self);
         if !folder.exists() {
@@ -63,7 +64,13 @@ impl Store for PathBuf {
         let linked = file
             .write_all(&bytes)
             .and_then(|()| file.sync_all())
-            .and_then(|()| fs::hard_link(&temporary, &path));
+            .and_then(|()| {
+                if may_replace {
+                    fs::rename(&temporary, &path)
+                } else {
+                    fs::hard_link(&temporary, &path)
+                }
+            });
         ignore_not_found(fs::remove_file(&temporary))?;
         sync_dir(folder)?;
         linked

@@ -1,7 +1,8 @@
-//! A partition's rows and payload IDs as one byte string, and its content-defined chunks.
+//! A partition's page IDs and payload IDs as one byte string, and its content-defined chunks.
 
 use bytes::Bytes;
 use fastcdc::v2020::FastCDC;
+use levada_storage::checkpoint::{PageId, Pages};
 use sha2::{Digest as _, Sha256};
 
 use crate::backup::payloads::PayloadId;
@@ -12,9 +13,8 @@ const CHUNK_BYTES_AVERAGE: usize = 2048;
 /// A chunk's length (4 bytes, little endian) and the first 16 bytes of its SHA-256.
 pub(super) type ChunkId = [u8; 20];
 
-/// A partition's rows and payload IDs. Values are concatenated apart from keys so that they deduplicate well: the
-/// engine splits long lists into rows of a fixed size, so one insertion moves every later row boundary, but changes the
-/// concatenated values at only one point.
+/// A partition's page IDs and payload IDs. An image that version 0.4.0 must be able to read has the partition's rows
+/// instead of page IDs, with the values concatenated apart from the keys.
 #[derive(prost::Message)]
 pub(super) struct Image {
     #[prost(bytes = "bytes", tag = "1")]
@@ -25,16 +25,31 @@ pub(super) struct Image {
     value_lengths: Vec<u64>,
     #[prost(message, repeated, tag = "4")]
     pub(super) payloads: Vec<PayloadId>,
+    #[prost(bytes = "bytes", tag = "5")]
+    page_ids: Bytes,
 }
 
 impl Image {
-    pub(super) fn new(rows: Vec<(Bytes, Bytes)>, payloads: Vec<PayloadId>) -> Self {
+    pub(super) fn with_pages(pages: &Pages, payloads: Vec<PayloadId>) -> Self {
+        Self {
+            page_ids: pages.ids().flatten().copied().collect(),
+            payloads,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn page_ids(&self) -> &[PageId] {
+        self.page_ids.as_chunks().0
+    }
+
+    pub(super) fn with_rows(rows: Vec<(Bytes, Bytes)>, payloads: Vec<PayloadId>) -> Self {
         let (keys, values): (Vec<_>, Vec<_>) = rows.into_iter().unzip();
         Self {
             value_lengths: values.iter().map(|value| value.len() as u64).collect(),
             values: values.concat().into(),
             keys,
             payloads,
+            page_ids: Bytes::new(),
         }
     }
 

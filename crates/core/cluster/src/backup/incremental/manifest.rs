@@ -6,8 +6,10 @@ use bytes::Bytes;
 use levada_storage::WrappedKey;
 use prost::Message;
 
-/// The format version of manifests and packs. A backup with a higher version is rejected.
-pub(super) const SET_FORMAT_VERSION: u32 = 1;
+/// The format version of a backup with pages. A backup with a higher version is rejected.
+pub(super) const SET_FORMAT_VERSION: u32 = 2;
+/// The format version of a backup without pages, which version 0.4.0 can restore.
+pub(super) const ROWS_FORMAT_VERSION: u32 = 1;
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Manifest {

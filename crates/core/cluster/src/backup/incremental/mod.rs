@@ -1,9 +1,9 @@
-//! Incremental backups (ADR 24).
+//! Backup sets (ADR 24).
 //!
 //! A *backup set* is a directory or bucket prefix with the numbered backups of one cluster (`set`). Payloads are
-//! immutable and are copied once. A partition's rows are serialized as an `image`. The backup command fetches only the
-//! image's changed chunks (`client`), and appends a `delta` to the partition's `chain`. Payloads and deltas are stored
-//! in `packs`.
+//! immutable and are copied once. An `image` lists a partition's pages and payloads. The backup command fetches only
+//! those that it lacks (`client`), and appends a `delta` to the partition's `chain`. Payloads and deltas are stored in
+//! `packs`. A full backup is a set of one (`full`).
 //!
 //! `node` runs on the nodes. The `writer` and `restore` run in the command, and block their thread.
 
@@ -12,6 +12,7 @@ mod client;
 mod delta;
 mod directory;
 mod encryption;
+mod full;
 mod image;
 mod manifest;
 mod node;
@@ -22,6 +23,7 @@ mod set;
 mod writer;
 
 pub use client::NodeClient;
+pub use full::{FULL_BACKUP_MANIFEST, INCOMPLETE_FILE};
 pub(crate) use node::{BackupRuns, handle_request};
 pub use protocol::{Fetch, StartResponse};
 pub use restore::{BackupListEntry, list, restore};

@@ -1,12 +1,14 @@
-//! The node's side of an incremental backup. A *run* is one attempt to take a backup. It holds at most one partition's
+//! The node's side of a backup. A *run* is one attempt to take a backup. It holds at most one partition's
 //! snapshot on a node at a time.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
 
+use levada_engine::FORMAT_PAGES;
 use levada_replica::proto::SnapshotChunk;
 use levada_replica::{FrozenState, Group};
 use levada_router::{PeerRequest, Router, method};
@@ -37,7 +39,7 @@ const SNAPSHOTS_MAX: usize = 4;
 const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(300);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(50);
 
-/// The incremental backup runs that use this node, by ID.
+/// The backup runs that use this node, by ID.
 #[derive(Default)]
 pub(crate) struct BackupRuns(Mutex<BTreeMap<u64, BackupRun>>);
 
@@ -54,6 +56,7 @@ struct Snapshot {
     partition: PartitionId,
     /// The partition's encoded `Image`, followed by the IDs of its chunks.
     bytes: Vec<u8>,
+    frozen: Arc<FrozenState>,
     payloads: Payloads,
 }
 
@@ -133,14 +136,21 @@ fn session_expired_error() -> OperationError {
 }
 
 impl Operator {
-    /// Starts an incremental backup.
+    /// Starts a backup.
     #[boxed]
     pub async fn backup_start(&self) -> Result<StartResponse, OperationError> {
-        let partitions = self.backup_partitions().await?.into_iter();
+        let router = &self.cluster.router;
+        router.catch_up_catalog().await.map_err(|error| {
+            rejected(format!(
+                "cannot verify that this node is up to date: {error}. Run `levada doctor` to find the cause, \
+                 then try again, or use --endpoint to back up from another node"
+            ))
+        })?;
+        let partitions = router.routes().into_iter().map(|route| route.partition().0);
         let run = rand::random();
         set_run_snapshot(&self.cluster, run, None);
         Ok(StartResponse {
-            cluster: self.cluster.router.members().cluster(),
+            cluster: router.members().cluster(),
             run,
             partitions: partitions.map(|id| (id, Watermarks::default())).collect(),
             encryption: None,
@@ -148,7 +158,7 @@ impl Operator {
         })
     }
 
-    /// Handles one `backup/fetch` request of an incremental backup that was started on this node.
+    /// Handles one `backup/fetch` request of a backup that was started on this node.
     #[boxed]
     pub async fn backup_fetch(&self, fetch: Fetch) -> Result<Bytes, OperationError> {
         let (run, cuts) = (
@@ -239,6 +249,17 @@ async fn execute(cluster: &Cluster, fetch: Fetch) -> Result<Bytes, OperationErro
                 response.extend_from_slice(bytes.ok_or_else(invalid)?);
             }
         }
+        FetchAction::Pages(indexes) => {
+            let snapshot = snapshot()?;
+            let read = router
+                .records()
+                .blocking
+                .run(move || read_pages(&snapshot.frozen, indexes));
+            response = read
+                .await
+                .flatten()
+                .map_err(|error| read_error(partition, &error))?;
+        }
         FetchAction::Payloads(indexes) => {
             let (snapshot, group) = (snapshot()?, group()?);
             for index in indexes {
@@ -275,11 +296,15 @@ async fn open_snapshot(
     let mut image = None;
     if unless_index != Some(capture.index()) {
         let (frozen, payloads) = capture.freeze(router).await?;
+        let has_pages = fetch.has_pages && frozen.state.format >= FORMAT_PAGES;
         let encoded = router
             .records()
             .blocking
-            .run(move || encode(partition, &frozen, payloads));
-        let (snapshot, info) = encoded.await.map_err(rejected)?;
+            .run(move || encode(partition, frozen, payloads, has_pages));
+        let (snapshot, info) = encoded
+            .await
+            .flatten()
+            .map_err(|error| read_error(partition, &error))?;
         set_run_snapshot(cluster, fetch.run, Some(snapshot));
         image = Some(info);
     }
@@ -293,12 +318,40 @@ async fn open_snapshot(
     })
 }
 
+fn read_error(partition: PartitionId, error: &io::Error) -> OperationError {
+    rejected(format!(
+        "failed to read {partition}: {error}; try again, or use --endpoint to back up from another node"
+    ))
+}
+
+/// Encodes as many of the pages as fit in one response. Blocks the thread.
+fn read_pages(frozen: &FrozenState, indexes: Vec<usize>) -> io::Result<Vec<u8>> {
+    let (pages, mut chunk, mut bytes) = (frozen.state.pages()?, SnapshotChunk::default(), 0);
+    for index in indexes {
+        let page = pages
+            .read(index)
+            .ok_or_else(|| io::Error::other("no such page"))??;
+        bytes += page.0.len();
+        chunk.pages.push(page.0);
+        if bytes >= FETCH_BYTES_MAX {
+            break;
+        }
+    }
+    Ok(chunk.encode_to_vec())
+}
+
+/// Without `has_pages`, the image has the form that version 0.4.0 reads. Blocks the thread.
 fn encode(
     partition: PartitionId,
-    frozen: &FrozenState,
+    frozen: Arc<FrozenState>,
     payloads: Payloads,
-) -> (Snapshot, ImageInfo) {
-    let mut bytes = Image::new(frozen.rows.clone(), payloads.ids.clone()).encode_to_vec();
+    has_pages: bool,
+) -> io::Result<(Snapshot, ImageInfo)> {
+    let mut bytes = match has_pages {
+        true => Image::with_pages(frozen.state.pages()?, payloads.ids.clone()),
+        false => Image::with_rows(frozen.state.packed_rows()?, payloads.ids.clone()),
+    }
+    .encode_to_vec();
     let chunk_list: Vec<u8> = chunks(&bytes).flat_map(|(id, _)| id).collect();
     let info = ImageInfo {
         bytes: bytes.len(),
@@ -310,7 +363,8 @@ fn encode(
     let snapshot = Snapshot {
         partition,
         bytes,
+        frozen,
         payloads,
     };
-    (snapshot, info)
+    Ok((snapshot, info))
 }

@@ -1,4 +1,4 @@
-//! The requests of an incremental backup. A node forwards them unchanged to a node that has the partition.
+//! The requests of a backup. A node forwards them unchanged to a node that has the partition.
 
 use std::collections::BTreeMap;
 
@@ -45,6 +45,9 @@ pub struct Fetch {
     /// Whether the command encrypts the backup, or the operator has allowed secrets in plaintext.
     #[serde(default)]
     pub(super) allows_secrets: bool,
+    /// Whether the command fetches pages. One of version 0.4.0 would silently omit them.
+    #[serde(default)]
+    pub(super) has_pages: bool,
 }
 
 impl Fetch {
@@ -63,6 +66,8 @@ pub(super) enum FetchAction {
     Open { unless_index: Option<u64> },
     /// Reads byte ranges, as (offset, length), from the snapshot: the encoded image followed by its chunk IDs.
     Ranges(Vec<(usize, usize)>),
+    /// Reads pages by their index in the image. Returns a `SnapshotChunk` with as many as fit in one response.
+    Pages(Vec<usize>),
     /// Reads payloads by their index in the image. Returns a `SnapshotChunk` with as many as fit in one response.
     Payloads(Vec<usize>),
     /// Releases the snapshot.

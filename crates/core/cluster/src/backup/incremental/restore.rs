@@ -156,8 +156,8 @@ fn restore_backup(
         |number, new| {
             let stored = &manifest.partitions[number];
             let (state, image) = PartitionState::parse(chain::load(set, &packs, &stored.links)?)?;
-            let rows = image
-                .rows()
+            let rows = state
+                .rows(&image)
                 .ok_or_else(|| set.damaged(&name, "the backup contains invalid partition state"))?;
             let mut partition = PartitionRestore::new(
                 new,

@@ -40,8 +40,8 @@ pub trait Store: Source {
     fn list(&self, folder: &str) -> io::Result<BTreeMap<String, u64>>;
     /// Reads a byte range of an object. Returns fewer bytes if the object ends before the range does.
     fn read_range(&self, name: &str, range: Range<u64>) -> io::Result<Bytes>;
-    /// Creates an object atomically and durably, or fails with [`ErrorKind::AlreadyExists`].
-    fn create(&self, name: &str, bytes: Bytes) -> io::Result<()>;
+    /// Writes an object atomically and durably. Unless `may_replace`, fails with [`ErrorKind::AlreadyExists`] if it exists.
+    fn write(&self, name: &str, bytes: Bytes, may_replace: bool) -> io::Result<()>;
     /// Deletes an object.
     fn delete_object(&self, name: &str) -> io::Result<()>;
 }
@@ -49,12 +49,16 @@ pub trait Store: Source {
 #[derive(Serialize, Deserialize)]
 struct OwnerMarker {
     cluster: String,
+    #[serde(default)]
+    is_full_backup: bool,
 }
 
 /// Whether a store holds a backup set.
 pub fn is_backup_set(store: &dyn Store) -> Result<bool, BackupError> {
     let entries = BackupSet(store).list("")?;
-    Ok(entries.contains_key(MARKER_FILE) || entries.contains_key(MANIFESTS_FOLDER))
+    Ok([MARKER_FILE, MANIFESTS_FOLDER, PACKS_FOLDER]
+        .iter()
+        .any(|name| entries.contains_key(*name)))
 }
 
 pub(super) fn manifest_name(id: u64) -> String {
@@ -131,19 +135,31 @@ impl BackupSet<'_> {
 
     /// Creates an object; returns false if it exists.
     pub(super) fn create(self, name: &str, bytes: Bytes) -> Result<bool, BackupError> {
-        match self.0.create(name, bytes) {
+        match self.0.write(name, bytes, false) {
             Ok(()) => Ok(true),
             Err(error) if error.kind() == ErrorKind::AlreadyExists => Ok(false),
             Err(error) => Err(BackupError::io(&self.path(name))(error)),
         }
     }
 
-    /// Creates the set, or checks that it belongs to `cluster`. Also checks that the store never overwrites.
-    pub(super) fn create_or_check_owner(self, cluster: u64) -> Result<(), BackupError> {
+    /// Creates the object that names the set's cluster; returns false if it exists.
+    pub(super) fn create_marker(
+        self,
+        cluster: u64,
+        is_full_backup: bool,
+    ) -> Result<bool, BackupError> {
         let marker = OwnerMarker {
             cluster: format!("{cluster:016x}"),
+            is_full_backup,
         };
-        let encoded = Bytes::from(serde_json::to_vec(&marker).map_err(failed)?);
+        self.create(
+            MARKER_FILE,
+            serde_json::to_vec(&marker).map_err(failed)?.into(),
+        )
+    }
+
+    /// Creates the set, or checks that it belongs to `cluster`. Also checks that the store never overwrites.
+    pub(super) fn create_or_check_owner(self, cluster: u64) -> Result<(), BackupError> {
         let entries = self.list("")?;
         if !entries.contains_key(MARKER_FILE) {
             let is_known = |name: &str| {
@@ -159,9 +175,12 @@ impl BackupSet<'_> {
             if let Some(newest) = self.backup_ids()?.last() {
                 self.check_owner(self.manifest(*newest)?.cluster, cluster)?;
             }
-            self.create(MARKER_FILE, encoded.clone())?;
+            self.create_marker(cluster, false)?;
         }
         let owner = serde_json::from_slice::<OwnerMarker>(&self.read(MARKER_FILE)?).ok();
+        if owner.as_ref().is_some_and(|marker| marker.is_full_backup) {
+            return Err(self.incompatible("contains a full backup and is not an incremental backup set; specify a new or empty destination"));
+        }
         let owner = owner.and_then(|marker| u64::from_str_radix(&marker.cluster, 16).ok());
         let corrupt = || {
             self.incompatible(&format!(
@@ -169,7 +188,7 @@ impl BackupSet<'_> {
             ))
         };
         self.check_owner(owner.ok_or_else(corrupt)?, cluster)?;
-        if self.create(MARKER_FILE, encoded)? {
+        if self.create_marker(cluster, false)? {
             return Err(self.incompatible(
                 "is in a store that ignores If-None-Match, which incremental backups need; upgrade the store, or take full backups",
             ));

@@ -3,24 +3,24 @@
 //! The writer's state is only a cache of the newest manifest, plus the progress of the backup that follows it. That
 //! progress survives an error, so a retry does not upload the same payloads again.
 
+mod capture;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use levada_storage::{Cipher, MasterKeys};
-use levada_types::PartitionId;
-use prost::Message as _;
 
 use super::chain::{self, PartitionState};
-use super::client::{self, NodeClient, Snapshot, invalid_response};
+use super::client::{self, NodeClient};
 use super::encryption;
-use super::image::Image;
-use super::manifest::{Blob, Chain, ChainLink, Manifest, SET_FORMAT_VERSION};
+use super::full::{FullBackupStore, write_markers};
+use super::manifest::{Blob, Chain, ChainLink, Manifest, ROWS_FORMAT_VERSION, SET_FORMAT_VERSION};
 use super::packs::{PackUsage, Packs};
-use super::protocol::{ImageInfo, OpenResponse, StartResponse};
+use super::protocol::StartResponse;
 use super::set::{BackupSet, Store, pack_name};
-use crate::backup::payloads::{PayloadId, gap_reason};
-use crate::backup::{BackupError, Gaps};
+use crate::backup::BackupError;
+use crate::backup::payloads::PayloadId;
 
 /// The default number of backups to retain: one hour's worth at the default interval.
 const RETAINED_BACKUPS_DEFAULT: u32 = 240;
@@ -40,9 +40,12 @@ pub struct Options {
     pub key: Option<MasterKeys>,
     /// Whether a backup without encryption may contain secrets.
     pub allows_plaintext_secrets: bool,
+    /// Whether to write a full backup. The destination must be empty.
+    pub is_full: bool,
 }
 
 /// The source, destination and output of a backup.
+#[derive(Clone, Copy)]
 pub struct Context<'a> {
     /// The node to back up from.
     pub node: &'a dyn NodeClient,
@@ -99,6 +102,8 @@ pub struct Writer {
     pack_listing: BTreeMap<String, u64>,
     /// The packs that this backup rewrites.
     packs_being_compacted: BTreeSet<u64>,
+    /// Whether this writer has stored pages.
+    has_pages: bool,
 }
 
 #[derive(Default)]
@@ -125,6 +130,12 @@ impl Writer {
 
     /// Adds a backup that contains every write acknowledged before the call. `started_ms` is the time of the call.
     pub fn back_up(&mut self, cx: &Context<'_>, started_ms: u64) -> Result<Summary, BackupError> {
+        let store = if self.options.is_full {
+            &FullBackupStore(cx.store)
+        } else {
+            cx.store
+        };
+        let cx = &Context { store, ..*cx };
         let mut reason = "";
         for _ in 0..BACKUP_ATTEMPTS_MAX {
             reason =
@@ -236,7 +247,10 @@ impl Writer {
             }
         }
         set.check_owner(base.cluster, started.cluster)?;
-        if self.base.cluster != started.cluster || base.id == 0 {
+        if self.options.is_full && !ids.is_empty() {
+            return Err(BackupError::NotEmpty(cx.store.location()));
+        }
+        if !self.options.is_full && (self.base.cluster != started.cluster || base.id == 0) {
             set.create_or_check_owner(started.cluster)?;
         }
         base.last_complete = Some(set.last_complete(&base)?);
@@ -356,140 +370,6 @@ impl Writer {
         total
     }
 
-    /// Copies the data partitions, and then the catalog. Returns false if the backup must start over.
-    fn capture_all(
-        &mut self,
-        cx: &Context<'_>,
-        started: StartResponse,
-    ) -> Result<bool, BackupError> {
-        let count = started.partitions.len();
-        for number in (1..count as u32).chain([PartitionId::CATALOG.0]) {
-            let opened = self.capture_partition(cx, started.run, number)?;
-            if opened.is_none_or(|opened| opened.partition_count != count) {
-                return Ok(false);
-            }
-        }
-        Ok(self.partitions.keys().copied().eq(0..count as u32))
-    }
-
-    /// Copies a partition's changes into the backup. Returns `None` if the backup must start over.
-    fn capture_partition(
-        &mut self,
-        cx: &Context<'_>,
-        run: u64,
-        number: u32,
-    ) -> Result<Option<OpenResponse>, BackupError> {
-        (cx.progress)(&format!("copying partition {number}"));
-        let allows_secrets = self.allows_secrets();
-        let tracked = self.partitions.entry(number).or_default();
-        let is_usable =
-            |pack: &u64| self.packs.contains(*pack) && !self.packs_being_compacted.contains(pack);
-        let is_reusable = !tracked.is_truncated
-            && tracked.chain.gaps == 0
-            && !tracked.chain.links.is_empty()
-            && tracked
-                .usage
-                .as_ref()
-                .is_some_and(|usage| usage.keys().all(is_usable));
-        let index = tracked.chain.applied_index;
-        let (snapshot, opened) = Snapshot::open(
-            cx.node,
-            run,
-            number,
-            is_reusable.then_some(index),
-            allows_secrets,
-        )?;
-        if opened.applied_index < index {
-            // The cluster's data was rolled back, so it may have reused payload IDs for other content.
-            (cx.warn)(
-                "the cluster's data is older than the last backup, as after a disk rollback; copying all data again",
-            );
-            self.partitions.clear();
-            return Ok(None);
-        }
-        if let Some(info) = opened.image {
-            self.copy_partition(cx, number, snapshot, info)?
-                .chain
-                .applied_index = opened.applied_index;
-        }
-        Ok(Some(opened))
-    }
-
-    fn copy_partition(
-        &mut self,
-        cx: &Context<'_>,
-        number: u32,
-        snapshot: Snapshot<'_>,
-        info: ImageInfo,
-    ) -> Result<&mut TrackedPartition, BackupError> {
-        let (set, packs) = (cx.set(), &mut self.packs);
-        let tracked = self.partitions.entry(number).or_default();
-        let previous = match &tracked.cached {
-            Some(bytes) => bytes.clone(),
-            None => chain::load(set, packs, &tracked.chain.links)?,
-        };
-        let known = &mut tracked.copied_payloads;
-        let image = {
-            let (state, image) = PartitionState::parse(previous.clone())?;
-            let stored = image.payloads.into_iter().zip(state.payloads);
-            known.retain(|_, blob| packs.contains(blob.pack));
-            known.extend(stored.filter(|(id, blob)| {
-                packs.contains(blob.pack) && state.gaps.binary_search(id).is_err()
-            }));
-            snapshot.image(info, &state.image)?
-        };
-        let ids = Image::decode(image.clone())
-            .map_err(invalid_response)?
-            .payloads;
-        let missing: Vec<_> = (0..ids.len())
-            .filter(|index| !known.contains_key(&ids[*index]))
-            .collect();
-        let (mut done, mut gaps, mut unreadable) = (0, Gaps::default(), BTreeMap::new());
-        while done < missing.len() {
-            (cx.progress)(&format!(
-                "copying partition {number}: {done} of {} new blocks",
-                missing.len()
-            ));
-            for block in snapshot.payloads(&missing[done..])? {
-                gaps.record(&block);
-                let blobs = if gap_reason(&block).is_some() {
-                    &mut unreadable
-                } else {
-                    &mut *known
-                };
-                blobs.insert(
-                    ids[missing[done]],
-                    packs.append(set, &block.encode_to_vec())?,
-                );
-                done += 1;
-            }
-        }
-        drop(snapshot);
-        gaps.warnings().for_each(|warning| (cx.warn)(&warning));
-        let mut state = PartitionState {
-            image,
-            payloads: ids
-                .iter()
-                .map(|id| *unreadable.get(id).unwrap_or_else(|| &known[id]))
-                .collect(),
-            gaps: unreadable.into_keys().collect(),
-        };
-        packs.relocate_blobs(set, &mut state.payloads, &self.packs_being_compacted)?;
-        let encoded = Bytes::from(state.encode_to_vec());
-        state.image = Bytes::new();
-        let mut links = chain::extend(set, packs, &tracked.chain.links, previous, &encoded)?;
-        for link in &mut links {
-            packs.relocate_blobs(set, &mut link.blobs, &self.packs_being_compacted)?;
-        }
-        *tracked = TrackedPartition {
-            usage: Some(state.usage(&links)),
-            ..TrackedPartition::default()
-        };
-        tracked.chain.links = links;
-        tracked.chain.gaps = gaps.count;
-        Ok(self.cache_state(number, encoded))
-    }
-
     fn commit(
         &mut self,
         cx: &Context<'_>,
@@ -511,7 +391,11 @@ impl Writer {
             .values()
             .all(|tracked| tracked.chain.gaps == 0);
         let manifest = Manifest {
-            format: SET_FORMAT_VERSION,
+            format: self.base.format.max(if self.has_pages {
+                SET_FORMAT_VERSION
+            } else {
+                ROWS_FORMAT_VERSION
+            }),
             cluster: self.base.cluster,
             id,
             oldest: self.base.oldest.max((id + 1).saturating_sub(keep.into())),
@@ -532,6 +416,9 @@ impl Writer {
         self.pack_listing = cx.set().packs()?;
         if let Some(error) = self.packs.check_listing(cx.set(), &self.pack_listing).pop() {
             return Err(error);
+        }
+        if self.options.is_full {
+            write_markers(cx.set(), &manifest)?;
         }
         if !cx.set().commit(&manifest)? {
             return Ok(None);

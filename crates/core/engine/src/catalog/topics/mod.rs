@@ -18,6 +18,7 @@ use levada_types::{ResourceId, Timestamp};
 use super::{Catalog, Name, ids_after_name};
 use crate::effects::Effects;
 use crate::proto::{self, CatalogError, SubscriptionOutcome, TopicRow};
+use crate::snapshot::TrackedMap;
 
 pub use subscription::Subscription;
 use subscription::{Index, owner_key};
@@ -39,9 +40,9 @@ pub(super) struct Topic {
 /// Topics and subscriptions, and their indexes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct Topics {
-    pub(super) rows: BTreeMap<u64, Topic>,
+    pub(super) rows: TrackedMap<u64, Topic>,
     by_name: BTreeMap<Name, u64>,
-    pub(super) subscriptions: BTreeMap<u64, Arc<Subscription>>,
+    pub(super) subscriptions: TrackedMap<u64, Arc<Subscription>>,
     index: Index,
     /// Deleted topics that still have subscriptions.
     deletions_in_progress: BTreeSet<u64>,

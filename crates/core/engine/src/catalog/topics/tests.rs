@@ -129,11 +129,11 @@ fn topic_with_many_subscriptions_is_dropped_in_batches() {
         "the name can be reused immediately"
     );
     // A catalog restored between two batches continues to drop subscriptions.
-    let mut rows = crate::snapshot::Rows::new(crate::testing::current_format());
+    let mut rows = crate::snapshot::Rows::new(crate::snapshot::Selection::Snapshot);
     catalog.encode(&mut rows);
     let mut back = Catalog::default();
     for (key, value) in rows.finish() {
-        back.load(&key[1..], &value).unwrap();
+        back.load(&key, &value).unwrap();
     }
     assert_eq!(back, catalog);
     back.drop_topic(&drop, &mut fx).unwrap();

@@ -515,7 +515,7 @@ proptest! {
     #[test]
     fn arbitrary_proposals_never_panic(format in initial_format(), proposals in prop::collection::vec(proposal(), 1..40)) {
         let id = PartitionId::CATALOG;
-        let mut partition = seeded_partition(id, format);
+        let (mut partition, mut checkpoint) = (seeded_partition(id, format), Vec::new());
         for (at, proposal) in proposals {
             // Round-trip through the encoding, as for a proposal from the log.
             let proposal = proto::Proposal::decode(&*proposal.encode_to_vec()).expect("encoded here");
@@ -523,6 +523,8 @@ proptest! {
             partition.apply(at, proposal, &mut Effects::default());
             call_read_methods(&partition);
             let rows = partition.snapshot();
+            checkpoint = partition.take_changes().apply(&checkpoint);
+            prop_assert_eq!(&checkpoint, &rows);
             let back = Partition::restore(id, rows.clone()).expect("own rows");
             prop_assert_eq!(back.snapshot(), rows);
         }

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use levada_engine::proto::{self, Record, command, outcome};
-use levada_engine::{BlockRef, Effects, FORMAT, Location, Partition, Shipment};
+use levada_engine::{BlockRef, Effects, FORMAT, Location, Partition, Shipment, to_packed_rows};
+use levada_types::rows::Row;
 use levada_types::{PartitionId, ResourceId, Timestamp};
 use prost::Message;
 
@@ -18,6 +19,10 @@ pub(crate) struct Node {
     pub(crate) partition: Partition,
     /// A second replica that applies every proposal, and is then restored from a snapshot.
     shadow: Partition,
+    /// The rows after the last proposal.
+    rows: Vec<Row>,
+    /// The rows when the changes of `partition` were last taken.
+    checkpoint: Vec<Row>,
     blocks: Blocks,
     pub(crate) effects: Effects,
     sequence: u64,
@@ -53,6 +58,8 @@ impl Node {
             id,
             partition: partition_in_format(id, format),
             shadow: partition_in_format(id, format),
+            rows: Vec::new(),
+            checkpoint: Vec::new(),
             blocks: BTreeMap::new(),
             effects: Effects::default(),
             sequence: 0,
@@ -130,12 +137,35 @@ impl Node {
         let rows = self.partition.snapshot();
         assert_eq!(rows, self.shadow.snapshot(), "and the same rows");
         assert!(rows.is_sorted(), "rows are sorted");
-        self.shadow = Partition::restore(self.id, rows).expect("a valid snapshot");
+        self.check_changes(&rows);
+        // Alternate between this version's rows and those of 0.4.0.
+        self.shadow = match self.sequence % 4 {
+            0 => Partition::restore(self.id, to_packed_rows(&mut rows.iter().cloned())),
+            _ => Partition::restore(self.id, rows.clone()),
+        }
+        .expect("a valid snapshot");
+        self.rows = rows;
         self.store_blocks();
         outcomes
             .into_iter()
             .map(|outcome| outcome.kind.expect("a known command"))
             .collect()
+    }
+
+    /// Checks the changes of one proposal on the shadow, and those of several proposals on the partition.
+    fn check_changes(&mut self, rows: &[Row]) {
+        assert_eq!(
+            self.shadow.take_changes().apply(&self.rows),
+            rows,
+            "a change was not tracked"
+        );
+        if self.sequence.is_multiple_of(3) {
+            self.checkpoint = self.partition.take_changes().apply(&self.checkpoint);
+            assert_eq!(
+                self.checkpoint, rows,
+                "one of several changes was not tracked"
+            );
+        }
     }
 
     /// Retries the last proposal, and checks that the outcomes are the same and the state is unchanged.

@@ -5,16 +5,17 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
-use levada_rpc::{Class, Fence, Peer, Roster};
+use futures::future::OptionFuture;
+use levada_rpc::{Class, Fence, Peer, Peers};
 use levada_storage::log::{LogStore, StateKey};
-use levada_types::PartitionId;
+use levada_types::{NodeId, PartitionId};
 use openraft::raft::AppendEntriesRequest;
 use prost::Message as _;
 
-use crate::codec::{self, LogId};
+use crate::codec::{self, LogId, Vote};
 use crate::config::TypeConfig;
 use crate::network::method;
 use crate::{proto, removed_replicas};
@@ -40,51 +41,67 @@ fn read_state<M: prost::Message + Default>(
 pub(crate) struct CommitGuard {
     partition: PartitionId,
     log: Arc<LogStore>,
-    roster: Arc<Roster>,
-    committed: Mutex<Option<LogId>>,
+    peers: Peers,
+    state: Mutex<GuardState>,
+    /// Whether a leader is being asked to confirm its majority.
+    is_verifying: AtomicBool,
     has_appended: AtomicBool,
 }
 
+struct GuardState {
+    committed: Option<LogId>,
+    /// The last leader whose log conflicts with `committed`.
+    rejected: Option<Vote>,
+}
+
 impl CommitGuard {
-    pub(crate) fn new(partition: PartitionId, log: Arc<LogStore>, roster: Arc<Roster>) -> Self {
+    pub(crate) fn new(partition: PartitionId, log: Arc<LogStore>, peers: Peers) -> Self {
         let committed = read_state(&log, partition, StateKey::KNOWN_COMMIT);
         Self {
             partition,
             log,
-            roster,
-            committed: Mutex::new(committed.as_ref().map(codec::log_id_from_proto)),
+            peers,
+            state: Mutex::new(GuardState {
+                committed: committed.as_ref().map(codec::log_id_from_proto),
+                rejected: None,
+            }),
+            is_verifying: AtomicBool::new(false),
             has_appended: AtomicBool::new(false),
         }
     }
 
     pub(crate) fn record_append(&self) {
         if !self.has_appended.swap(true, Ordering::Relaxed) {
-            self.roster.mark_replicated_since_start();
+            self.peers.roster().mark_replicated_since_start();
         }
     }
 
+    fn lock(&self) -> MutexGuard<'_, GuardState> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub(crate) fn record_commit(&self, id: LogId) {
-        let mut committed = self
-            .committed
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        if Some(id) > *committed {
-            *committed = Some(id);
+        let mut state = self.lock();
+        if Some(id) > state.committed {
+            state.committed = Some(id);
             let value = codec::log_id_to_proto(&id).encode_to_vec().into();
             (self.log).defer_state(self.partition, StateKey::KNOWN_COMMIT, value);
         }
     }
 
-    /// Returns false, and fences the node, if a current leader's request shows that it lacks a committed entry.
-    pub(crate) fn accepts_append(&self, request: &AppendEntriesRequest<TypeConfig>) -> bool {
-        let committed = *self
-            .committed
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+    /// Returns false for all requests of a current leader, once one has shown that it lacks a committed entry.
+    pub(crate) fn accepts_append(
+        self: &Arc<Self>,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> bool {
+        let mut state = self.lock();
+        let Some(committed) = state.committed else {
+            return true;
+        };
         let mut ids = (request.entries.iter().map(|entry| &entry.log_id))
             .chain(&request.prev_log_id)
             .chain(&request.leader_commit);
-        if !committed.is_some_and(|committed| ids.any(|id| conflicts(id, &committed))) {
+        if state.rejected != Some(request.vote) && !ids.any(|id| conflicts(id, &committed)) {
             return true;
         }
         // A deposed leader may legitimately lack the entry. Raft rejects its request because of its older term.
@@ -93,8 +110,48 @@ impl CommitGuard {
         {
             return true;
         }
-        self.roster.fence(Fence::Overwritten(self.partition));
+        let leader = NodeId(request.vote.leader_id.node_id);
+        if state.rejected.replace(request.vote) != Some(request.vote) {
+            tracing::warn!(partition = %self.partition, %leader, "rejecting a leader that lacks entries that this node has committed");
+        }
+        if !self.is_verifying.swap(true, Ordering::Relaxed) {
+            tokio::spawn(Self::fence_if_confirmed(
+                Arc::downgrade(self),
+                self.peer(leader),
+                self.partition,
+                committed,
+            ));
+        }
         false
+    }
+
+    fn peer(&self, node: NodeId) -> Option<Peer> {
+        Some(self.peers.get(&self.peers.roster().address_of(node)?))
+    }
+
+    /// Fences the node if a majority follows the rejected leader. Without one, that leader's history is the abandoned one,
+    /// as when it returns from a pause with a higher term.
+    async fn fence_if_confirmed(
+        guard: Weak<Self>,
+        leader: Option<Peer>,
+        partition: PartitionId,
+        committed: LogId,
+    ) {
+        let commits = KnownCommits([(partition, Some(codec::log_id_to_proto(&committed)))].into());
+        let status = OptionFuture::from(
+            leader
+                .as_ref()
+                .map(|leader| commits.verify(leader, partition)),
+        )
+        .await;
+        let Some(guard) = guard.upgrade() else { return };
+        if status
+            .flatten()
+            .is_some_and(|status| status != CommitStatus::Retained)
+        {
+            guard.peers.roster().fence(Fence::Overwritten(partition));
+        }
+        guard.is_verifying.store(false, Ordering::Relaxed);
     }
 }
 
@@ -156,10 +213,8 @@ pub enum CommitStatus {
 
 #[cfg(test)]
 mod tests {
-    use levada_rpc::Identity;
+    use levada_rpc::{Identity, PeerOptions, Roster};
     use levada_storage::LogOptions;
-    use levada_types::NodeId;
-    use openraft::Vote;
 
     use super::*;
 
@@ -180,18 +235,19 @@ mod tests {
         }
     }
 
-    #[test]
-    fn only_current_leader_lacking_the_commit_fences_the_node() {
+    #[tokio::test]
+    async fn current_leader_lacking_the_commit_is_rejected_but_fences_nothing_without_a_majority() {
         let dir = tempfile::tempdir().unwrap();
         let log = Arc::new(LogStore::open(&dir.path().join("log"), LogOptions::default()).unwrap());
-        let roster = Arc::new(Roster::unchecked(Identity {
+        let roster = Roster::unchecked(Identity {
             node: NodeId(2),
             cluster: Arc::default(),
-        }));
+        });
+        let peers = Peers::with_roster(roster, PeerOptions::default());
         let vote = codec::vote_to_proto(&Vote::new_committed(6, 1)).encode_to_vec();
         log.defer_state(PARTITION, StateKey::VOTE, vote.into());
-        CommitGuard::new(PARTITION, log.clone(), roster.clone()).record_commit(id(4, 10));
-        let guard = CommitGuard::new(PARTITION, log, roster.clone());
+        CommitGuard::new(PARTITION, log.clone(), peers.clone()).record_commit(id(4, 10));
+        let guard = Arc::new(CommitGuard::new(PARTITION, log, peers.clone()));
         let request = |term, prev| AppendEntriesRequest {
             vote: Vote::new_committed(term, 1),
             prev_log_id: Some(prev),
@@ -200,8 +256,15 @@ mod tests {
         };
         assert!(guard.accepts_append(&request(7, id(7, 11))));
         assert!(guard.accepts_append(&request(5, id(5, 10))));
-        assert_eq!(roster.fence_reason(), None);
         assert!(!guard.accepts_append(&request(7, id(7, 10))));
-        assert_eq!(roster.fence_reason(), Some(Fence::Overwritten(PARTITION)));
+        assert!(
+            !guard.accepts_append(&request(7, id(3, 9))),
+            "it would count as a confirmation"
+        );
+        assert!(guard.accepts_append(&request(8, id(8, 11))));
+        while guard.is_verifying.load(Ordering::Relaxed) {
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(peers.roster().fence_reason(), None);
     }
 }

@@ -98,8 +98,11 @@ impl Replicas {
             self.required_log_id().insert(partition, required_log_id);
         }
         self.receive_limit.record_replica_opened(partition);
-        let roster = self.peers.roster().clone();
-        let guard = Arc::new(CommitGuard::new(partition, self.log.clone(), roster));
+        let guard = Arc::new(CommitGuard::new(
+            partition,
+            self.log.clone(),
+            self.peers.clone(),
+        ));
         let log = GroupLog::new(partition, self.log.clone()).with_guard(guard.clone());
         // Must happen before `AppliedState::load` checks that the checkpoint reaches the start of the log.
         log.finish_purge()?;

@@ -1,4 +1,4 @@
-//! Tests that a replica is fenced if it or its leader has lost entries.
+//! Tests that a replica detects that it or its leader has lost entries.
 
 use levada_rpc::Fence;
 
@@ -38,8 +38,8 @@ async fn heartbeat_for_missing_entry_fences_the_follower() {
 async fn snapshot_conflicting_with_a_committed_entry_is_not_installed() {
     let dir = tempfile::tempdir().unwrap();
     let follower = follower_with_ten_entries(dir.path()).await;
-    assert!(follower.install(2, id(2, 8)).await.is_err());
-    assert_eq!(fence_reason(&follower), Some(Fence::Overwritten(PARTITION)));
+    let error = follower.install(2, id(2, 8)).await.unwrap_err();
+    assert!(error.to_string().contains("lacks entries"), "{error}");
     follower.stop().await;
 }
 

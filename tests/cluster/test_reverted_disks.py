@@ -193,18 +193,42 @@ def test_a_node_that_was_paused_during_the_loss_reports_it_too(cluster, tmp_path
 
 
 @pytest.mark.slow
-def test_both_histories_are_recoverable_if_the_paused_node_has_a_higher_term(cluster, tmp_path):
-    _, current, lagging = cluster.nodes
-    queues, _ = lose_writes_during_a_pause(cluster, tmp_path, elections=3)
+def test_the_cluster_continues_if_the_paused_node_has_a_higher_term(cluster, tmp_path):
+    node, current, lagging = cluster.nodes
+    queues, paused_terms = lose_writes_during_a_pause(cluster, tmp_path, elections=3)
+    assert any(term < paused for term, paused in zip(terms(node), paused_terms, strict=True))
     sqs_client(lagging.endpoint).create_queue(QueueName="later")
+    ids = name(node), name(lagging)
     current.resume()
-    eventually(lambda: FENCED in current.log_text() or "levada recover" in (lagging.text("/health/ready") or ""), said=cluster.logs)
-    kill(*cluster.nodes)
-    aside = current.data_dir / "damaged-1"
-    with recovered(cluster, aside if aside.exists() else current.data_dir) as new:
+    wait_for_log(current, FENCED)
+    current.wait_ready()
+    cluster.wait_whole()
+    assert (name(node), name(lagging)) == ids
+    assert sqs_client(current.endpoint).get_queue_url(QueueName="later")
+    wait_for_doctor(lagging, 1, "has lost acknowledged writes")
+    with recovered(cluster, current.data_dir / "damaged-1") as new:
         queues.assert_complete(new.nodes[0])
-    with recovered(cluster, lagging.data_dir) as new:
-        assert sqs_client(new.nodes[0].endpoint).get_queue_url(QueueName="later")
+
+
+@pytest.mark.parametrize("size", [3, pytest.param(5, marks=pytest.mark.slow)])
+def test_doctor_names_the_recovery_if_two_replicas_of_a_partition_are_reverted(size, tmp_path):
+    with Cluster(size) as cluster:
+        first, second, *others = cluster.nodes
+        queues = Queues(first)
+        snapshots = [(node, snapshot(node, tmp_path / f"snapshot-{node.number}")) for node in (first, second)]
+        queues.send(first, 3)
+        for node in (first, second):
+            wait_until_remembered(node, others)
+        kill(first, second)
+        for node, old in snapshots:
+            revert(node, old)
+            node.launch()
+        for node in (first, second):
+            eventually(lambda node=node: "levada recover" in (node.text("/health/ready") or ""), said=cluster.logs)
+        assert "cluster replace" not in wait_for_doctor(others[0], 1, "run `levada recover`")
+        assert all(node.stop() for node in cluster.nodes)
+        with recovered(cluster, *(node.data_dir for node in cluster.nodes)) as new:
+            queues.assert_complete(new.nodes[0])
 
 
 def test_snapshots_of_all_nodes_from_different_times_stop_with_the_command(cluster, tmp_path):

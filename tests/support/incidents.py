@@ -45,6 +45,7 @@ def wait_for_doctor(node, code, text=""):
         return results[0].returncode == code and text in results[0].stdout
 
     eventually(agrees, said=lambda: results[0].stdout)
+    return results[0].stdout
 
 
 def wait_for_log(node, text):

@@ -220,9 +220,9 @@ impl Peer {
         since.flatten().map(|since| since.elapsed())
     }
 
-    /// Whether the process at this address is rejected because its data directory has lost writes.
+    /// Whether the last process at this address was rejected because its data directory has lost writes.
     pub fn is_reverted(&self) -> bool {
-        self.rejection().is_some()
+        self.inner.status.is_reverted.load(Ordering::Relaxed)
     }
 
     /// Whether the peer has lost writes and then accepted new ones, so that a majority must decide whose data is

@@ -32,7 +32,7 @@ pub fn check_cluster(status: &Status, report: Option<&Report>) -> Vec<Finding> {
             report
                 .members
                 .iter()
-                .flat_map(|member| check_member(member, status)),
+                .flat_map(|member| check_member(member, report, status)),
         );
         findings.extend(dropped::findings(report));
         findings.extend(versions(report));
@@ -108,9 +108,17 @@ fn members(status: &Status) -> Vec<Finding> {
     findings
 }
 
-fn check_member(member: &MemberReport, status: &Status) -> Vec<Finding> {
+fn check_member(member: &MemberReport, report: &Report, status: &Status) -> Vec<Finding> {
     let node = &member.node;
     let Some(health) = &member.health else {
+        let mut others = report
+            .members
+            .iter()
+            .filter_map(|other| other.health.as_ref());
+        if others.any(|other| other.reverted_peers.contains(node)) {
+            // The members that reject it report the remedy.
+            return Vec::new();
+        }
         let error = member.error.as_deref().unwrap_or("invalid report");
         let known = status.members.iter().find(|m| m.node == *node);
         let address = known.map_or("", |m| &m.peer_address);

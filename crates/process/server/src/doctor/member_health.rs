@@ -34,7 +34,7 @@ pub(super) fn findings(node: &str, health: &Health, status: &Status) -> Vec<Find
     }
     for peer in &health.reverted_peers {
         findings.push(Finding::problem(format!(
-            "{node} rejects {peer}, whose data directory has lost writes that it had confirmed; start the nodes that are down, so that it can rejoin"
+            "{node} rejects {peer}, whose data directory has lost writes that it had confirmed. It rejoins once each of its partitions has a leader, so start the nodes that are down. If partitions remain without a leader, stop all nodes and run `levada recover` (docs/operations/disk-faults.md)"
         )));
     }
     findings.extend(health.diverged_data.iter().map(|data| diverged(node, data)));

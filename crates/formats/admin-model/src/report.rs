@@ -108,7 +108,7 @@ pub struct Deployment {
     pub operator_account: String,
     pub public_url: Option<String>,
     pub is_release_build: bool,
-    /// Whether all its stores are on ext4 or XFS.
+    /// Whether all its stores are on a persistent file system.
     pub has_supported_file_system: bool,
     /// The mean latency of the Raft log's syncs since the node started.
     pub sync_latency_us: u64,

@@ -12,8 +12,9 @@ use crate::auth::ROOT_KEY_FILE;
 use crate::config::Config;
 use crate::peer_tls::TlsTransport;
 
-/// The values of `f_type` for ext4 and XFS. Source: statfs(2).
-const SUPPORTED_FILE_SYSTEMS: [i128; 2] = [0xef53, 0x5846_5342];
+/// The values of `f_type` for tmpfs, ramfs and overlayfs, whose files end with the machine or the container. Source:
+/// statfs(2).
+const TEMPORARY_FILE_SYSTEMS: [i128; 3] = [0x0102_1994, 0x8584_58f6, 0x794c_7630];
 /// Containers on one machine have the same value.
 const BOOT_ID_FILE: &str = "/proc/sys/kernel/random/boot_id";
 
@@ -59,5 +60,6 @@ pub(crate) fn add_to_reports(
 }
 
 fn is_on_supported_file_system(dir: &Path) -> bool {
-    rustix::fs::statfs(dir).is_ok_and(|found| SUPPORTED_FILE_SYSTEMS.contains(&found.f_type.into()))
+    rustix::fs::statfs(dir)
+        .is_ok_and(|found| !TEMPORARY_FILE_SYSTEMS.contains(&found.f_type.into()))
 }

@@ -75,8 +75,8 @@ const ITEMS: &[Item] = &[
         remedy: "install a package, or build with `cargo build --release`",
     },
     Item {
-        name: "file-system", requirement: "all data is on ext4 or XFS",
-        test: Test::EachMember(|node| node.has_supported_file_system, "the data is not on ext4 or XFS"),
+        name: "file-system", requirement: "all data is on a persistent file system",
+        test: Test::EachMember(|node| node.has_supported_file_system, "the data is in memory or in a container's own file system; mount a volume"),
         remedy: "move data_dir to one of these file systems",
     },
     Item {

@@ -135,7 +135,7 @@ impl Client {
             };
             let source = queue.clone();
             let receiving = self.shared.access.call(0, |broker| async move {
-                broker.receive(&source, options).await
+                broker.queues().receive(&source, options).await
             });
             let Some(Ok(received)) = receiving.await else {
                 continue;
@@ -157,7 +157,7 @@ impl Client {
                     .shared
                     .access
                     .call(random.index(SPARE_MACHINE), |broker| async move {
-                        broker.send(&to, messages).await
+                        broker.queues().send(&to, messages).await
                     });
                 let is_sent = matches!(sent.await, Some(Ok(_)));
                 self.history()
@@ -190,7 +190,7 @@ impl Client {
                 self.shared
                     .access
                     .call(random.index(SPARE_MACHINE), move |broker| async move {
-                        let receiving = broker.receive_guarded(&source, options);
+                        let receiving = broker.queues().receive_guarded(&source, options);
                         let guarded = timeout(Duration::from_millis(timeout_ms), receiving)
                             .await
                             .ok()?;
@@ -202,7 +202,12 @@ impl Client {
                         let receipts: Vec<_> =
                             messages.iter().map(|message| message.receipt).collect();
                         guarded.confirm().await;
-                        while broker.delete(&source, &receipts).await.is_err() {}
+                        while broker
+                            .queues()
+                            .delete_messages(&source, &receipts)
+                            .await
+                            .is_err()
+                        {}
                         Some(())
                     });
             // As an SDK does, a consumer repeats the attempt of a request without a response.

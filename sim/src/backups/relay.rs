@@ -55,7 +55,7 @@ async fn send(shared: &Shared, queue: &Arc<Queue>, random: &mut Random, numbers:
         .collect();
     let (queue, machine) = (queue.clone(), random.index(shared.access.machines()));
     let request = shared.access.call(machine, |broker| async move {
-        broker.send(&queue, messages).await
+        broker.queues().send(&queue, messages).await
     });
     matches!(request.await, Some(Ok(_)))
 }
@@ -73,7 +73,7 @@ pub(super) async fn receive(
     };
     let queue = queue.clone();
     let request = shared.access.call(machine, move |broker| async move {
-        broker.receive(&queue, options).await
+        broker.queues().receive(&queue, options).await
     });
     request
         .await
@@ -96,7 +96,11 @@ pub(super) async fn delete(
         shared
             .access
             .call(machine, |broker| async move {
-                broker.delete(&queue, &receipts).await.is_ok()
+                broker
+                    .queues()
+                    .delete_messages(&queue, &receipts)
+                    .await
+                    .is_ok()
             })
             .await;
     }

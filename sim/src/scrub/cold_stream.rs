@@ -24,7 +24,10 @@ fn payload(number: u64) -> Bytes {
 
 async fn find(broker: &Broker) -> Option<Arc<Stream>> {
     let region = Region::us_east_1();
-    let found = broker.find_stream(AccountId::DEFAULT, &region, NAME).await;
+    let found = broker
+        .streams()
+        .find(AccountId::DEFAULT, &region, NAME)
+        .await;
     found.ok().flatten()
 }
 
@@ -53,7 +56,7 @@ async fn put(broker: Broker, number: u64) -> Option<u64> {
             retention_hours: 24,
             ..StreamRow::default()
         };
-        broker.create_stream(row, 1).await.ok();
+        broker.streams().create(row, 1).await.ok();
         return None;
     };
     let record = StreamRecord {
@@ -62,7 +65,12 @@ async fn put(broker: Broker, number: u64) -> Option<u64> {
         partition_key: number.to_string(),
         data: payload(number),
     };
-    let put = broker.put_records(&stream, vec![record]).await.ok()?.pop();
+    let put = broker
+        .streams()
+        .put_records(&stream, vec![record])
+        .await
+        .ok()?
+        .pop();
     let log = stream.shards().next()?.log;
     matches!(put, Some(RecordOutcome::Stored { .. })).then_some(log)
 }
@@ -81,7 +89,11 @@ async fn is_complete(broker: Broker) -> Option<bool> {
     let shard = stream.shards().next()?;
     let (mut missing, mut from): (BTreeSet<u64>, _) = ((0..RECORDS).collect(), 0);
     loop {
-        let read = broker.read_shard(shard, from, 1_000, 1 << 20).await.ok()?;
+        let read = broker
+            .streams()
+            .read_shard(shard, from, 1_000, 1 << 20)
+            .await
+            .ok()?;
         if read.records.is_empty() {
             return Some(missing.is_empty());
         }

@@ -163,6 +163,7 @@ impl Drop for Services {
         for kind in [OwnerKind::Functions, OwnerKind::Metrics] {
             self.host
                 .broker()
+                .peers()
                 .set_owner_handler(kind, Arc::new(|_| Box::pin(std::future::pending())));
         }
     }

@@ -168,7 +168,8 @@ impl Clients {
                     .access
                     .call(client.random.index(MEMBERS), move |broker| async move {
                         let stream = broker
-                            .find_stream(AccountId::DEFAULT, &Region::us_east_1(), NAME)
+                            .streams()
+                            .find(AccountId::DEFAULT, &Region::us_east_1(), NAME)
                             .await
                             .ok()??;
                         let record = |number: u64| StreamRecord {
@@ -178,6 +179,7 @@ impl Clients {
                             data: payload(number),
                         };
                         broker
+                            .streams()
                             .put_records_compressed(&stream, numbers.map(record).into())
                             .await
                             .ok()?
@@ -292,12 +294,14 @@ impl Clients {
             let (account, region) = (AccountId::DEFAULT, Region::us_east_1());
             Some(if is_topic {
                 broker
-                    .find_local_topic(account, &region, NAME)?
+                    .topics()
+                    .find_local(account, &region, NAME)?
                     .partitions()
                     .len()
             } else {
                 broker
-                    .find_local_queue(&(account, region, NAME.parse().ok()?))?
+                    .queues()
+                    .find_local(&(account, region, NAME.parse().ok()?))?
                     .partitions
                     .len()
             })

@@ -342,15 +342,18 @@ async fn read_inventory(broker: Broker) -> Option<Inventory> {
     broker.catch_up_catalog().await.ok()?;
     let (account, region) = (AccountId::DEFAULT, Region::us_east_1());
     let queues = broker
-        .queues(account, &region, "", None, 100)
+        .queues()
+        .list(account, &region, "", None, 100)
         .into_iter()
         .map(|queue| (queue.name.to_string(), queue.id.0));
     let topics = broker
-        .topics(account, &region, None, 100)
+        .topics()
+        .list(account, &region, None, 100)
         .into_iter()
         .map(|topic| (topic.row.name, topic.row.topic));
     let streams = broker
-        .streams(account, &region, None, 100)
+        .streams()
+        .list(account, &region, None, 100)
         .into_iter()
         .map(|stream| (stream.row.name, stream.row.stream));
     Some(queues.chain(streams).chain(topics).collect())

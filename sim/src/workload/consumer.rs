@@ -76,7 +76,7 @@ async fn receive(shared: &Shared, plan: Plan, queue: &Arc<Queue>, random: &mut R
     let response = shared
         .access
         .call(machine, move |broker| async move {
-            broker.receive(&source, options).await
+            broker.queues().receive(&source, options).await
         })
         .await;
     let Some(Ok(received)) = response else {
@@ -132,7 +132,7 @@ async fn delete(
     let response = shared
         .access
         .call(machine, move |broker| async move {
-            broker.delete(&queue, &receipts).await
+            broker.queues().delete_messages(&queue, &receipts).await
         })
         .await;
     let Some(Ok(results)) = response else {
@@ -169,7 +169,7 @@ async fn release(
     let response = shared
         .access
         .call(machine, move |broker| async move {
-            broker.change_visibility(&queue, &changes).await
+            broker.queues().change_visibility(&queue, &changes).await
         })
         .await;
     // Without a response, the change may still be applied at any later time.

@@ -258,7 +258,7 @@ pub(crate) async fn create_queue(
         let created = shared
             .access
             .call(machine, move |broker| async move {
-                broker.create_queue(command).await
+                broker.queues().create(command).await
             })
             .await;
         match created {

@@ -31,7 +31,7 @@ pub(super) async fn run(shared: Arc<Shared>, source: ResourceId, mut random: Ran
         let started = shared
             .access
             .call(machine, move |broker| async move {
-                broker.start_move_task(task).await
+                broker.queues().start_move_task(task).await
             })
             .await;
         event!(shared.trace, "a move task: {started:?}");

@@ -94,7 +94,7 @@ pub(super) async fn send(
     let sent = shared
         .access
         .call(machine, move |broker| async move {
-            broker.send(&queue, vec![message]).await
+            broker.queues().send(&queue, vec![message]).await
         })
         .await;
     if let Some(Err(RouteError::DiskFull | RouteError::Overloaded)) = sent {

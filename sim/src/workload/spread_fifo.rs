@@ -66,7 +66,8 @@ async fn set_mode(
     let machine = random.index(shared.access.machines());
     let set = shared.access.call(machine, move |broker| async move {
         broker
-            .set_queue_attributes(&queue, mode(high_throughput), None)
+            .queues()
+            .set_attributes(&queue, mode(high_throughput), None)
             .await
     });
     let queue = set.await?.ok()?.ok()?;

@@ -1,10 +1,12 @@
 //! The handle through which services use queues, streams, tables and topics.
 
+use std::ops::Deref;
 use std::sync::{Arc, Weak};
 
 use levada_router::{RouteError, Router, Supervisor};
 use levada_types::clock::Clock;
 use levada_types::{OpaqueArc, boxed};
+use ref_cast::RefCast;
 
 use crate::state::metadata_quota::QuotaMode;
 use crate::state::metric_samples::{SampleKind, SampleSource, Samples};
@@ -17,6 +19,56 @@ pub struct Broker {
     pub(crate) router: Router,
     pub(crate) state: OpaqueArc<State>,
     pub(crate) quota_mode: QuotaMode,
+}
+
+/// Declares the views of a [`Broker`], each with the method that returns it. A view is a reference to the same handle, so
+/// the futures of its methods borrow the broker and not a temporary.
+macro_rules! views {
+    ($($(#[$doc:meta])* $method:ident: $view:ident,)*) => {$(
+        $(#[$doc])*
+        #[derive(RefCast)]
+        #[repr(transparent)]
+        pub struct $view(Broker);
+
+        impl Deref for $view {
+            type Target = Broker;
+
+            fn deref(&self) -> &Broker {
+                &self.0
+            }
+        }
+
+        impl Broker {
+            $(#[$doc])*
+            #[inline]
+            pub fn $method(&self) -> &$view {
+                $view::ref_cast(self)
+            }
+        }
+    )*};
+}
+
+views! {
+    /// The operations on queues and their messages.
+    queues: Queues,
+    /// The operations on streams and their records.
+    streams: Streams,
+    /// The operations on queues on streams.
+    stream_queues: StreamQueues,
+    /// The operations on topics and their subscriptions.
+    topics: Topics,
+    /// The operations on tables and their items.
+    tables: Tables,
+    /// The operations on blob stores.
+    blobs: Blobs,
+    /// The operations on the positions of a stream's readers.
+    checkpoints: Checkpoints,
+    /// The operations on the key-value store that services share.
+    shared_store: SharedStore,
+    /// The operations on the catalog's values and changes.
+    catalog: CatalogValues,
+    /// Messaging between nodes.
+    peers: Peers,
 }
 
 impl Broker {

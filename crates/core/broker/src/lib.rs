@@ -11,7 +11,7 @@
 //! |---|---|---|
 //! | data | `model` | [`Queue`], [`Stream`], [`Table`] and [`Topic`], parsed from catalog rows |
 //! | | `state` | [`State`]: a node's caches and other in-memory state |
-//! | handle | `broker` | [`Broker`]: the router and the state. The later modules add its methods |
+//! | handle | `broker` | [`Broker`]: the router and the state, with one view for each kind of resource, such as [`Queues`]. The later modules add their methods |
 //! | common operations | `catalog`, `peers` | catalog values, the change feed and the metadata quota; messaging between nodes |
 //! | resources | `tables`, `queues`, `streams`, `topics` | the operations on each kind of resource |
 //! | | `internal_tables` | key-value storage for services |
@@ -33,7 +33,10 @@ mod tables;
 mod tiering;
 mod topics;
 
-pub use broker::Broker;
+pub use broker::{
+    Blobs, Broker, CatalogValues, Checkpoints, Peers, Queues, SharedStore, StreamQueues, Streams,
+    Tables, Topics,
+};
 pub use catalog::{
     CatalogChangeFeed, CatalogChanges, Document, DocumentError, MembershipView, MetadataStatus,
     decode_row,

@@ -22,7 +22,13 @@ async fn single_node(dir: &Path) -> (Node, Arc<Queue>) {
         name: "orders".into(),
         ..CreateQueue::default()
     };
-    let queue = node.broker().create_queue(create).await.unwrap().unwrap();
+    let queue = node
+        .broker()
+        .queues()
+        .create(create)
+        .await
+        .unwrap()
+        .unwrap();
     (node, queue)
 }
 
@@ -38,18 +44,20 @@ async fn peek_marks_only_the_messages_of_a_lost_block_as_unreadable() {
             payload: vec![n; 10_000].into(),
             ..NewMessage::default()
         };
-        broker.send(&queue, vec![message]).await.unwrap();
+        broker.queues().send(&queue, vec![message]).await.unwrap();
     }
     let blocks = node.storage.blocks.ids(queue.partitions[0]);
     assert_eq!(blocks.len(), 1, "{blocks:?}");
     let none = BTreeMap::new();
     let whole = broker
+        .queues()
         .peek(&queue, Selection::Available, &none, PEEK_MESSAGES_MAX)
         .await
         .unwrap();
     assert!(whole.messages.iter().all(|m| m.record.is_some()));
     node.storage.blocks.drop_block(blocks[0]);
     let peek = broker
+        .queues()
         .peek(&queue, Selection::Available, &none, PEEK_MESSAGES_MAX)
         .await
         .unwrap();
@@ -59,7 +67,7 @@ async fn peek_marks_only_the_messages_of_a_lost_block_as_unreadable() {
     let lost = lost.count();
     assert!((1..30).contains(&lost), "{lost}");
     assert_eq!(peek.messages[lost..], whole.messages[lost..]);
-    let queue_stats = broker.queue_stats(std::slice::from_ref(&queue)).await[&queue.id][0].stats;
+    let queue_stats = broker.queues().stats(std::slice::from_ref(&queue)).await[&queue.id][0].stats;
     let queue_stats = queue_stats.unwrap();
     assert_eq!(
         (

@@ -171,7 +171,7 @@ impl Node {
             let _ = route.health().wait_for(|healthy| *healthy).await;
         }
         self.replicas().clock().wait_until_known().await;
-        self.broker.wait_cluster_created().await;
+        self.broker.catalog().wait_cluster_created().await;
         while self.router.catch_up_catalog().await.is_err() {
             tracing::info!("waiting for the metadata partition (catalog) to have a leader");
         }

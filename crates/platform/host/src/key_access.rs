@@ -101,7 +101,8 @@ impl Host {
         operations: &[KeyOperation],
     ) -> Result<(), KeyAccessError> {
         self.broker()
-            .find_local_table(stream.stream.account, &stream.region, &stream.table)
+            .tables()
+            .find_local(stream.stream.account, &stream.region, &stream.table)
             .map_or(Ok(()), |table| {
                 self.check_table_key(caller, &table, operations)
             })

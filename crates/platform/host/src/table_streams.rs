@@ -101,7 +101,7 @@ impl TableStream {
 
     /// The stream with this ID in the local catalog.
     pub fn with_id(broker: &Broker, id: u64) -> Option<Self> {
-        Self::new(broker.stream_by_id(id)?)
+        Self::new(broker.streams().get(id)?)
     }
 
     /// The streams of a region or of one table, including closed ones and those of Kinesis destinations. Those of a table are in
@@ -118,7 +118,8 @@ impl TableStream {
         );
         let next = |after: &str| {
             broker
-                .streams(account, &CHANGE_FEED_REGION.parse().ok()?, Some(after), 1)
+                .streams()
+                .list(account, &CHANGE_FEED_REGION.parse().ok()?, Some(after), 1)
                 .pop()
                 .filter(|stream| stream.row.name.starts_with(&prefix))
         };

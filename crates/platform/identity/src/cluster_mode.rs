@@ -110,7 +110,7 @@ impl Identity {
     /// A starting node is configured with a stricter mode than the cluster's. It then never admits a request.
     #[boxed]
     pub async fn settle(&self, now_ms: u64) -> Result<bool, ModeConflict> {
-        self.broker.wait_cluster_created().await;
+        self.broker.catalog().wait_cluster_created().await;
         let (mode, is_stored) = loop {
             match self.store_mode(now_ms).await {
                 Ok(mode) => break (mode, true),
@@ -145,7 +145,7 @@ impl Identity {
         resolve_mode(
             Mode::load(transaction).as_ref(),
             self.setting,
-            self.broker.is_catalog_empty(),
+            self.broker.catalog().is_empty(),
             previous,
         )
     }

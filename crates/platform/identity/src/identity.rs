@@ -92,7 +92,7 @@ struct CatalogValues<'a>(&'a Broker);
 
 impl Values for CatalogValues<'_> {
     fn get(&self, kind: &str, name: &str) -> Option<(Bytes, u64)> {
-        self.0.value(kind, name)
+        self.0.catalog().value(kind, name)
     }
 
     fn page(
@@ -102,7 +102,7 @@ impl Values for CatalogValues<'_> {
         after: Option<&str>,
         max: usize,
     ) -> Vec<(String, Bytes)> {
-        self.0.values(kind, prefix, after, max)
+        self.0.catalog().values(kind, prefix, after, max)
     }
 }
 
@@ -233,7 +233,7 @@ impl Identity {
     pub(crate) fn cache(&self) -> RwLockReadGuard<'_, Cache> {
         let read = || self.cache.read().unwrap_or_else(PoisonError::into_inner);
         // Read before the catalog, so that the next call sees any concurrent change.
-        let generation = self.broker.catalog_generation();
+        let generation = self.broker.catalog().generation();
         let cache = read();
         if cache.generation == generation {
             return cache;
@@ -241,7 +241,7 @@ impl Identity {
         drop(cache);
         // Locked first, so that a slow thread cannot replace newer state with what it read earlier.
         let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
-        let version = self.broker.values_version();
+        let version = self.broker.catalog().values_version();
         let values = CatalogValues(&self.broker);
         let transaction = Transaction::new(&values, AccountId::DEFAULT, 0);
         let mode = Mode::load(&transaction);
@@ -282,7 +282,8 @@ impl Identity {
     }
 
     fn mark_current(&self, at: Instant) {
-        self.lease.renew(at, self.broker.membership_view());
+        self.lease
+            .renew(at, self.broker.catalog().membership_view());
     }
 
     /// Whether this node has recently confirmed its catalog with the leader. If not, it may accept keys that have been
@@ -307,8 +308,10 @@ impl Identity {
     async fn outlast_leases(&self) {
         let expiry = Instant::now() + lease::EXPIRY;
         let broker = &self.broker;
-        let is_confirmed = broker.confirm_catalog_everywhere(lease::DURATION).await
-            && self.lease.is_limited_to_members(broker.membership_view());
+        let is_confirmed = broker.catalog().confirm_everywhere(lease::DURATION).await
+            && self
+                .lease
+                .is_limited_to_members(broker.catalog().membership_view());
         if !is_confirmed {
             tokio::time::sleep_until(expiry).await;
         }
@@ -396,7 +399,7 @@ impl Identity {
         }
         // Creating rows cannot revoke access.
         let may_revoke = writes.iter().any(|write| write.if_version != Some(0));
-        match self.broker.set_values(writes).await? {
+        match self.broker.catalog().set_values(writes).await? {
             Ok(()) => {
                 if may_revoke && self.mode() == AuthMode::Enforce {
                     self.outlast_leases().await;

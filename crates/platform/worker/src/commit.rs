@@ -46,5 +46,9 @@ pub async fn delete(
     receipts: &[Receipt],
     _: Settled,
 ) -> Result<(), RouteError> {
-    broker.delete(queue, receipts).await.map(drop)
+    broker
+        .queues()
+        .delete_messages(queue, receipts)
+        .await
+        .map(drop)
 }

@@ -64,7 +64,7 @@ pub trait Routes: Send + Sync + 'static {
 
 /// Starts, updates and stops the workers of one kind of route. Dropping the future aborts them.
 pub async fn reconcile<R: Routes>(broker: &Broker, routes: R) -> Infallible {
-    let mut feed = broker.catalog_change_feed();
+    let mut feed = broker.catalog().change_feed();
     let mut reconciler = Reconciler {
         broker,
         routes: Arc::new(routes),

@@ -27,16 +27,18 @@ pub(crate) struct Dependencies {
 
 impl Dependencies {
     fn is_leader_unchanged(&self, broker: &Broker) -> bool {
-        (self.owner.iter()).all(|owner| broker.is_leader_of(owner.partition) == owner.is_local)
+        (self.owner.iter())
+            .all(|owner| broker.queues().is_leader_of(owner.partition) == owner.is_local)
     }
 
     pub(crate) fn are_current(&self, broker: &Broker) -> bool {
         let has_same_partition = |owner: &Owner| {
-            (owner.name.iter()).all(|name| broker.owner_partition(name) == owner.partition)
+            (owner.name.iter()).all(|name| broker.peers().owner_partition(name) == owner.partition)
         };
         self.is_leader_unchanged(broker)
             && self.owner.iter().all(has_same_partition)
-            && (self.rows.iter()).all(|(key, version)| broker.row_version(key) == *version)
+            && (self.rows.iter())
+                .all(|(key, version)| broker.catalog().row_version(key) == *version)
     }
 }
 
@@ -50,7 +52,7 @@ pub struct RowReader<'a> {
 impl RowReader<'_> {
     /// Reloads the route when this row changes. Call it before reading the row.
     pub fn track(&mut self, key: RowKey) {
-        let version = self.broker.row_version(&key);
+        let version = self.broker.catalog().row_version(&key);
         self.dependencies.rows.push((key, version));
     }
 
@@ -63,7 +65,7 @@ impl RowReader<'_> {
         kind: &str,
         name: &str,
     ) -> Result<Option<(T, u64)>, RouteError> {
-        let stored = self.broker.value(kind, name);
+        let stored = self.broker.catalog().value(kind, name);
         let version = stored.as_ref().map(|(_, version)| *version);
         (self.dependencies.rows).push((RowKey::value(kind, name), version));
         stored
@@ -86,11 +88,14 @@ impl RowReader<'_> {
 
     /// Assigns the route to the node that owns `name`, and returns whether that is this node.
     pub fn owns(&mut self, name: &str) -> bool {
-        self.set_owner(self.broker.owner_partition(name), Some(name.to_owned()))
+        self.set_owner(
+            self.broker.peers().owner_partition(name),
+            Some(name.to_owned()),
+        )
     }
 
     fn set_owner(&mut self, partition: PartitionId, name: Option<String>) -> bool {
-        let is_local = self.broker.is_leader_of(partition);
+        let is_local = self.broker.queues().is_leader_of(partition);
         self.dependencies.owner = Some(Owner {
             partition,
             name,
@@ -130,7 +135,7 @@ impl<C: Clone + PartialEq + Send + Sync> RouteWatch<C> {
         rescan: &Arc<Notify>,
         load: Loader<C>,
     ) -> (Option<Self>, Arc<Dependencies>) {
-        let generation = broker.catalog_generation();
+        let generation = broker.catalog().generation();
         let (config, dependencies) = read(broker, &load, None);
         let watch = config.is_some().then(|| {
             Self(Arc::new(Shared {
@@ -153,7 +158,7 @@ impl<C: Clone + PartialEq + Send + Sync> RouteWatch<C> {
         let (Shared { broker, config, .. }, mut state) = (&*self.0, self.state());
         let previous = config.borrow().clone()?;
         // Read before the rows, so that a concurrent change causes another check.
-        let generation = broker.catalog_generation();
+        let generation = broker.catalog().generation();
         let is_current = if is_forced || state.generation != generation {
             state.dependencies.are_current(broker)
         } else {

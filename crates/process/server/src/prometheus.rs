@@ -242,7 +242,7 @@ fn write_queues(page: &mut Page, node: &NodeMetrics) {
         .stats
         .queues
         .iter()
-        .filter_map(|entry| Some((node.broker.queue(entry.0)?, entry)))
+        .filter_map(|entry| Some((node.broker.queues().get(entry.0)?, entry)))
         // Subscriptions' delivery queues have internal names that users do not know.
         .filter(|(queue, _)| queue.subscription.is_none());
     let named: Vec<_> = named.collect();
@@ -291,7 +291,7 @@ fn write_stream_queues(page: &mut Page, node: &NodeMetrics) {
         "Stream records that expired before a stream queue's consumers acknowledged them, counting only shards that this node leads",
     );
     for (id, expired) in &node.stats.expired_in_stream_queues {
-        let Some(queue) = node.broker.stream_queue(id.0) else {
+        let Some(queue) = node.broker.stream_queues().get(id.0) else {
             continue;
         };
         let labels: [(&str, &dyn Display); 4] = [

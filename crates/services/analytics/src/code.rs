@@ -85,7 +85,8 @@ impl Code {
         for (number, chunk) in content.chunks(CHUNK_BYTES).enumerate() {
             let (name, chunk) = (format!("{number:04}"), content.slice_ref(chunk));
             broker
-                .set_checkpoint(&storage_key, &name, chunk, None)
+                .checkpoints()
+                .set(&storage_key, &name, chunk, None)
                 .await?;
         }
         Ok(())
@@ -101,7 +102,8 @@ impl Code {
         let (storage_key, mut all, mut after) = (storage_key(key, &self.id), Vec::new(), None);
         loop {
             let chunks = broker
-                .checkpoints(&storage_key, after.as_deref(), CHUNKS_PER_READ)
+                .checkpoints()
+                .list(&storage_key, after.as_deref(), CHUNKS_PER_READ)
                 .await?;
             let Some((last, _)) = chunks.last() else {
                 return Ok(all.into());
@@ -122,6 +124,9 @@ impl Code {
         if self.id.is_empty() {
             return Ok(());
         }
-        broker.remove_checkpoints(&storage_key(key, &self.id)).await
+        broker
+            .checkpoints()
+            .remove(&storage_key(key, &self.id))
+            .await
     }
 }

@@ -265,12 +265,14 @@ impl Document for Application {
 impl Application {
     /// Reads the local catalog, which may lag.
     pub(crate) fn find(broker: &Broker, key: &ApplicationKey) -> Option<Self> {
-        broker.document(&key.to_string())
+        broker.catalog().document(&key.to_string())
     }
 
     /// An account's applications in a region, ordered by name.
     pub(crate) fn list(broker: &Broker, account: AccountId, region: &Region) -> Vec<Self> {
-        let all = broker.documents::<Self>(&format!("{account}/{region}/"));
+        let all = broker
+            .catalog()
+            .documents::<Self>(&format!("{account}/{region}/"));
         all.into_iter().map(|(_, row)| row).collect()
     }
 
@@ -280,7 +282,10 @@ impl Application {
         key: &ApplicationKey,
         edit: impl Fn(Option<Self>) -> Result<(Option<Self>, A), E>,
     ) -> Result<A, DocumentError<E>> {
-        broker.change_document(key.to_string(), edit).await
+        broker
+            .catalog()
+            .change_document(key.to_string(), edit)
+            .await
     }
 
     /// The application's SQL, if it was sent inline.

@@ -67,6 +67,7 @@ async fn put_events(host: &Host, name: &str, batch: &mut Vec<Bytes>) -> Result<(
     };
     let broker = host.broker();
     let put = broker
+        .streams()
         .put_records(&stream, batch.iter().map(record).collect())
         .await;
     let mut results = put.map_err(|e| e.to_string())?.into_iter();
@@ -114,10 +115,10 @@ async fn find_or_create_stream(host: &Host, name: &str) -> Result<Arc<Stream>, S
     let ready = async {
         loop {
             // Read the catalog's change counter before checking the stream, so that no change is missed.
-            let generation = broker.catalog_generation();
+            let generation = broker.catalog().generation();
             match find().await.transpose() {
                 Some(found) => return found,
-                None => broker.catalog_changed(generation).await,
+                None => broker.catalog().changed(generation).await,
             }
         }
     };
@@ -127,7 +128,7 @@ async fn find_or_create_stream(host: &Host, name: &str) -> Result<Arc<Stream>, S
 
 async fn find_audit_stream(host: &Host, name: &str) -> Result<Option<Arc<Stream>>, Failure> {
     let (account, region) = (host.options.default_account, &host.options.default_region);
-    let found = host.broker().find_stream(account, region, name).await?;
+    let found = host.broker().streams().find(account, region, name).await?;
     let streams = host.ports.streams()?;
     Ok(found.filter(|stream| streams.is_usable(stream)))
 }
@@ -154,7 +155,7 @@ pub(crate) async fn scan_backwards(
             Some(before) if before.shard == shard.number => Some(before.position),
             _ => None,
         };
-        let ShardEnds { horizon, next, .. } = broker.shard_ends(shard, None).await?;
+        let ShardEnds { horizon, next, .. } = broker.streams().shard_ends(shard, None).await?;
         let mut end = from.unwrap_or(next).min(next);
         while end > horizon {
             let start = end.saturating_sub(READ_RECORDS_MAX).max(horizon);
@@ -163,6 +164,7 @@ pub(crate) async fn scan_backwards(
             while at < end {
                 let count = usize::try_from(end - at).unwrap_or(usize::MAX);
                 let read = broker
+                    .streams()
                     .read_shard_current(shard, at, count, READ_BYTES_MAX)
                     .await?;
                 if read.next <= at {

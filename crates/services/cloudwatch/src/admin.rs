@@ -146,16 +146,24 @@ async fn create_queue_alarms(
     };
     let (broker, age_secs) = (&scope.broker, request.count.unwrap_or(AGE_SECS_DEFAULT));
     let (mut planned, mut dead_letter_queues) = (Vec::new(), BTreeSet::new());
-    for queue in broker.queues(scope.account, &scope.region, "", None, usize::MAX) {
+    for queue in broker
+        .queues()
+        .list(scope.account, &scope.region, "", None, usize::MAX)
+    {
         let name = queue.name.as_str();
         if request.name.as_ref().is_some_and(|only| only != name) || !call.may_list(&queue.arn) {
             continue;
         }
-        if broker.dead_letter_sources(queue.id, None, 1).is_empty() {
+        if broker
+            .queues()
+            .dead_letter_sources(queue.id, None, 1)
+            .is_empty()
+        {
             let settings = queue_alarm(name, "ApproximateAgeOfOldestMessage", age_secs, action);
             planned.push((format!("{name}-waits"), settings));
         }
         if let Some(target) = broker
+            .queues()
             .dead_letters_of(&queue)
             .and_then(|policy| policy.queue)
             && call.may_list(&target.arn)

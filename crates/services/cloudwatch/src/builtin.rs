@@ -34,7 +34,9 @@ pub(crate) const SQS: Namespace = Namespace {
     ],
     counters: &["NumberOfEmptyReceives", "NumberOfMessagesReceived"],
     created_ms: |broker, account, region, name| {
-        let queue = broker.find_local_queue(&(account, region.clone(), name.parse().ok()?))?;
+        let queue = broker
+            .queues()
+            .find_local(&(account, region.clone(), name.parse().ok()?))?;
         Some(queue.created_at.as_millis())
     },
 };
@@ -47,7 +49,7 @@ pub(crate) const KINESIS: Namespace = Namespace {
         "WriteProvisionedThroughputExceeded",
     ],
     created_ms: |broker, account, region, name| {
-        let stream = broker.find_local_stream(account, region, name)?;
+        let stream = broker.streams().find_local(account, region, name)?;
         Some(stream.created_at().as_millis())
     },
 };
@@ -66,7 +68,8 @@ pub(crate) const SNS: Namespace = Namespace {
     created_ms: |broker, account, region, name| {
         Some(
             broker
-                .find_local_topic(account, region, name)?
+                .topics()
+                .find_local(account, region, name)?
                 .row
                 .created_at,
         )
@@ -138,7 +141,9 @@ fn row_created_ms(
         #[serde(default)]
         created_ms: u64,
     }
-    let (row, _) = broker.value(kind, &format!("{account}/{region}/{name}"))?;
+    let (row, _) = broker
+        .catalog()
+        .value(kind, &format!("{account}/{region}/{name}"))?;
     Some(serde_json::from_slice::<Row>(&row).ok()?.created_ms)
 }
 
@@ -202,10 +207,10 @@ pub(crate) fn sampled_series(broker: &Broker, account: &str, region: &str) -> Ve
             series.push(namespace.series(account, &region, resource, name));
         }
     };
-    for queue in broker.queues(account, &region, "", None, usize::MAX) {
+    for queue in broker.queues().list(account, &region, "", None, usize::MAX) {
         add(SQS, queue.name.as_str());
     }
-    for stream in broker.streams(account, &region, None, usize::MAX) {
+    for stream in broker.streams().list(account, &region, None, usize::MAX) {
         add(KINESIS, &stream.row.name);
     }
     series

@@ -66,10 +66,11 @@ async fn show(inspection: &Inspection<'_>) -> Result<TableDetails, ViewError> {
     let (scope, name) = (&inspection.scope, inspection.name());
     let (broker, arn) = (&scope.broker, arn(scope, name));
     let table = broker
-        .find_table(scope.account, &scope.region, name)
+        .tables()
+        .find(scope.account, &scope.region, name)
         .await?;
     let table = table.ok_or_else(|| scope.missing("table", name))?;
-    let (size, usage) = futures::join!(broker.table_size(&table), inspection.usage(&arn));
+    let (size, usage) = futures::join!(broker.tables().size(&table), inspection.usage(&arn));
     let (size, stream) = (size.ok(), stream(scope, &table));
     Ok(TableDetails {
         name: name.to_owned(),

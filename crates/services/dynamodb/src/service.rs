@@ -48,7 +48,8 @@ impl Service for DynamoDb {
             let name = arn.resource.strip_prefix("table/").unwrap_or_default();
             let table = host
                 .broker()
-                .find_table(arn.account, &arn.region, name)
+                .tables()
+                .find(arn.account, &arn.region, name)
                 .await?;
             Ok(table.map(|table| Resource {
                 policy: actions::policy_of_table(&table).map(str::to_owned),

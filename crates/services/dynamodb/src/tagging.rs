@@ -25,7 +25,8 @@ impl Taggable for Tagging {
         Box::pin(async move {
             let rows = host
                 .broker()
-                .tables(caller.account, &caller.region, after, limit)
+                .tables()
+                .list(caller.account, &caller.region, after, limit)
                 .into_iter();
             Ok(rows
                 .map(|row| Tagged {

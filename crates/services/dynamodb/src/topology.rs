@@ -29,7 +29,7 @@ impl Topology for Tables {
 }
 
 fn graph(broker: &Broker, account: AccountId) -> Graph {
-    let (regions, mut graph) = (broker.table_regions(account), Graph::default());
+    let (regions, mut graph) = (broker.tables().regions(account), Graph::default());
     let tables = regions
         .iter()
         .flat_map(|region| tables_after(broker, account, region, None));
@@ -53,9 +53,11 @@ pub(crate) fn tables_after<'a>(
     region: &'a Region,
     after: Option<&str>,
 ) -> impl Iterator<Item = Table> + use<'a> {
-    let first = broker.tables(account, region, after, TABLES_PER_CATALOG_READ);
+    let first = broker
+        .tables()
+        .list(account, region, after, TABLES_PER_CATALOG_READ);
     std::iter::successors(Some(first), move |batch| {
-        Some(broker.tables(
+        Some(broker.tables().list(
             account,
             region,
             Some(&batch.last()?.row.name),

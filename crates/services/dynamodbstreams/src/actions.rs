@@ -230,6 +230,7 @@ async fn get_iterator(
     let (ends, kind) = (
         cx.host
             .broker()
+            .streams()
             .shard_ends(&stream.shard, input.timestamp)
             .await?,
         input.shard_iterator_type,
@@ -301,6 +302,7 @@ async fn get_records(cx: Context<'_>, input: shapes::GetRecordsInput) -> Result<
     let read = cx
         .host
         .broker()
+        .streams()
         .read_shard_current(
             &stream.shard,
             from.max(1),

@@ -75,7 +75,7 @@ impl Routes for Destinations {
     const NAME: &'static str = "table-destination";
 
     fn keys(&self, changes: &CatalogChanges) -> Vec<u64> {
-        self.0.broker().changed_streams(changes, &|row| {
+        self.0.broker().catalog().changed_streams(changes, &|row| {
             let feed = row.table.as_ref().and_then(|table| table.feed.as_ref());
             feed.is_some_and(|feed| !feed.destination.is_empty())
         })
@@ -123,7 +123,7 @@ impl Destination {
         drain_stream(&host, reader, feed, self).await;
         if TableStream::with_id(host.broker(), stream).is_none() {
             // The error is ignored, because a failure only leaks a small checkpoint.
-            let _ = host.broker().remove_checkpoints(&id).await;
+            let _ = host.broker().checkpoints().remove(&id).await;
         }
     }
 

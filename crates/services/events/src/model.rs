@@ -95,7 +95,7 @@ impl BusKey {
 
     /// The bus in the local catalog.
     pub(crate) fn find(&self, broker: &Broker) -> Option<BusRow> {
-        self.stored_or_default(broker.document(&self.row_name()))
+        self.stored_or_default(broker.catalog().document(&self.row_name()))
     }
 
     /// The stored row, or the settings of a default bus that was never modified.
@@ -143,7 +143,7 @@ impl RuleKey {
 
     /// The rule in the local catalog.
     pub(crate) fn find(&self, broker: &Broker) -> Option<RuleRow> {
-        broker.document(&self.row_name())
+        broker.catalog().document(&self.row_name())
     }
 
     pub(crate) fn not_found(&self) -> AwsError {
@@ -172,7 +172,7 @@ impl Document for BusRow {
 impl BusRow {
     /// The stored buses whose row names start with `prefix`, in order.
     pub(crate) fn all(broker: &Broker, prefix: &str) -> Vec<(BusKey, Self)> {
-        let rows = broker.documents(prefix).into_iter();
+        let rows = broker.catalog().documents(prefix).into_iter();
         rows.filter_map(|(name, row)| Some((BusKey::from_row_name(&name)?, row)))
             .collect()
     }
@@ -205,6 +205,7 @@ impl RuleRow {
         after: Option<&str>,
     ) -> impl Iterator<Item = (RuleKey, Self)> + use<> {
         let rows = broker
+            .catalog()
             .values(Self::KIND, prefix, after, usize::MAX)
             .into_iter();
         rows.filter_map(|(name, stored)| {

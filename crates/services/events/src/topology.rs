@@ -28,7 +28,7 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Graph {
         .flat_map(|(_, rule)| rule.targets.values())
         .filter_map(|target| retry_queue::find(broker, account, &target.uuid))
         .collect();
-    let parts = broker.queue_stats(&queues).await;
+    let parts = broker.queues().stats(&queues).await;
     let mut buses: Vec<_> = BusRow::all(broker, &prefix)
         .into_iter()
         .map(|(key, _)| key)
@@ -78,6 +78,7 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Graph {
         tokio::task::coop::consume_budget().await;
     }
     for (_, row) in broker
+        .catalog()
         .documents::<Destination>(&prefix)
         .into_iter()
         .take(NODES_MAX)

@@ -42,16 +42,17 @@ pub(crate) async fn create_buffer(
     // The result is ignored, because an earlier attempt may have created the buffer.
     let _ = broker
         .with_quota_mode(QuotaMode::Reserve)
-        .create_stream(row, 1)
+        .streams()
+        .create(row, 1)
         .await?;
     let ready = async {
         loop {
             // Read the catalog's change counter before the check, so that no change is missed.
-            let generation = broker.catalog_generation();
+            let generation = broker.catalog().generation();
             if find_buffer(broker, key, name).await?.is_some() {
                 return Ok(());
             }
-            broker.catalog_changed(generation).await;
+            broker.catalog().changed(generation).await;
         }
     };
     let ready = tokio::time::timeout(CREATION_TIMEOUT, ready).await;
@@ -65,7 +66,8 @@ pub(crate) async fn find_buffer(
     name: &str,
 ) -> Result<Option<Arc<Stream>>, RouteError> {
     let stream = broker
-        .find_stream(key.account, &buffer_region(key), name)
+        .streams()
+        .find(key.account, &buffer_region(key), name)
         .await?;
     Ok(stream.filter(|stream| stream.row.status() != StreamStatus::Creating))
 }
@@ -112,7 +114,10 @@ pub(crate) async fn put(
     let mut records: Vec<_> = records.collect();
     let sampler = host.tracer.sampler(caller, key.account, &|| key.arn());
     let spans = sampler.map_or_else(Vec::new, |sampler| sampler.start_records(&mut records));
-    let results = broker.put_records_compressed(&buffer, records).await?;
+    let results = broker
+        .streams()
+        .put_records_compressed(&buffer, records)
+        .await?;
     broker.count_sample_by_name(SampleKind::Ingested, key, count as u64);
     broker.count_sample_by_name(SampleKind::IngestedBytes, key, bytes as u64);
     let record_ids = results.into_iter().map(|result| match result {

@@ -93,8 +93,8 @@ impl Rebinding {
     /// wrote.
     async fn edit_values(&self, broker: &Broker) -> Result<bool, RouteError> {
         for kind in GRANT_ROW_KINDS {
-            for (name, _) in broker.values(kind, "", None, usize::MAX) {
-                if let Some((bytes, version)) = broker.value(kind, &name)
+            for (name, _) in broker.catalog().values(kind, "", None, usize::MAX) {
+                if let Some((bytes, version)) = broker.catalog().value(kind, &name)
                     && str::from_utf8(&bytes).is_ok_and(|text| self.may_occur_in(text))
                     && let Ok(mut row) = serde_json::from_slice(&bytes)
                     && self.edit_row(&mut row)
@@ -105,7 +105,7 @@ impl Rebinding {
                         value: Some(row.to_string().into()),
                         if_version: Some(version),
                     };
-                    if broker.set_values(vec![write]).await?.is_err() {
+                    if broker.catalog().set_values(vec![write]).await?.is_err() {
                         return Ok(false);
                     }
                 }

@@ -49,7 +49,8 @@ fn list(call: AdminCall<'_>, scope: &Scope, request: &Request) -> Value {
         &|after| {
             scope
                 .broker
-                .streams(scope.account, &scope.region, after, PAGE)
+                .streams()
+                .list(scope.account, &scope.region, after, PAGE)
         },
         &|stream: &Stream| {
             let name = stream.row.name.clone();
@@ -68,10 +69,11 @@ fn list(call: AdminCall<'_>, scope: &Scope, request: &Request) -> Value {
 async fn show(scope: &Scope, name: &str) -> Result<Value, ViewError> {
     let found = scope
         .broker
-        .find_stream(scope.account, &scope.region, name)
+        .streams()
+        .find(scope.account, &scope.region, name)
         .await?;
     let stream = found.ok_or_else(|| scope.missing("stream", name))?;
-    let shard_ends = scope.broker.inspect_shards(&stream).await;
+    let shard_ends = scope.broker.streams().inspect_shards(&stream).await;
     let at_ms = scope.broker.now_ms();
     let shards = shard_ends.iter().map(|(row, ends)| model::Shard {
         shard: format_shard_id(row.number),

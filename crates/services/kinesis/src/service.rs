@@ -77,7 +77,8 @@ impl Service for Kinesis {
             let name = arn.resource.strip_prefix("stream/").unwrap_or_default();
             let stream = host
                 .broker()
-                .find_stream(arn.account, &arn.region, name)
+                .streams()
+                .find(arn.account, &arn.region, name)
                 .await?;
             Ok(stream.map(|stream| Resource {
                 policy: Some(stream.row.policy.clone()),

@@ -24,7 +24,8 @@ impl Taggable for Tagging {
         Box::pin(async move {
             let rows = host
                 .broker()
-                .streams(caller.account, &caller.region, after, limit)
+                .streams()
+                .list(caller.account, &caller.region, after, limit)
                 .into_iter();
             Ok(rows
                 .map(|row| Tagged {

@@ -18,7 +18,7 @@ impl Target for Kinesis {
 
     fn resolve(&self, host: &Host, route: &Route<'_>, _: Option<&Record>) -> Option<TargetInfo> {
         let arn = Arn::parse(route.target)?;
-        let stream = host.broker().find_local_stream(
+        let stream = host.broker().streams().find_local(
             arn.account,
             &arn.region,
             arn.resource.strip_prefix("stream/")?,

@@ -201,6 +201,7 @@ async fn update(
     let name = ResourceKey::new(scope.account, &scope.region, uuid).to_string();
     let changed = scope
         .broker
+        .catalog()
         .change_document(name, |mut row: Option<Mapping>| {
             if let Some(mapping) = &mut row {
                 edit(mapping);
@@ -274,9 +275,10 @@ async fn backlog(host: &Host, mapping: &Mapping) -> Result<(u64, Option<u64>), R
     let broker = host.broker();
     if mapping.source == SourceKind::Queue {
         let queue = broker
-            .queue(ResourceId(mapping.source_id))
+            .queues()
+            .get(ResourceId(mapping.source_id))
             .ok_or(RouteError::NoSuchQueue)?;
-        return Ok((broker.counts(&queue).await?.ready, None));
+        return Ok((broker.queues().counts(&queue).await?.ready, None));
     }
     let consumer = consumers::consumer(host, mapping.clone()).ok_or(RouteError::NoSuchStream)?;
     let lag = LagMeter::new(broker).measure(&consumer).await;

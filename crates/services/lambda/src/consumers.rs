@@ -27,7 +27,10 @@ const OVERDUE_MS: u64 = 10_000;
 /// Lists the mappings that read streams, for one account or for all accounts.
 pub(crate) fn list(host: &Host, account: Option<AccountId>) -> Vec<Consumer> {
     let prefix = account.map(|account| format!("{account}/"));
-    let rows = host.broker().documents(&prefix.unwrap_or_default());
+    let rows = host
+        .broker()
+        .catalog()
+        .documents(&prefix.unwrap_or_default());
     rows.into_iter()
         .filter_map(|(_, mapping)| consumer(host, mapping))
         .collect()
@@ -41,7 +44,10 @@ pub(crate) fn consumer(host: &Host, mapping: Mapping) -> Option<Consumer> {
     let key = ResourceKey::parse(&mapping.function)?;
     let is_own = Arn::parse(&mapping.source_arn).is_some_and(|arn| arn.account == key.account);
     let is_allowed = || {
-        let function = host.broker().document::<Function>(&mapping.function);
+        let function = host
+            .broker()
+            .catalog()
+            .document::<Function>(&mapping.function);
         function.is_some_and(|function| authorize_source(host, &key, &function, &mapping).is_ok())
     };
     Some(Consumer {
@@ -96,7 +102,11 @@ impl ConsumerState for State {
     fn error<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Option<String>> {
         Box::pin(async move {
             let Self { key, mapping } = self;
-            let Some(function) = host.broker().document::<Function>(&mapping.function) else {
+            let Some(function) = host
+                .broker()
+                .catalog()
+                .document::<Function>(&mapping.function)
+            else {
                 return Some("The function does not exist.".to_owned());
             };
             let mut status = fetch_status(host.broker(), key).await.ok()?;

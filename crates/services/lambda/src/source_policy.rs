@@ -47,7 +47,7 @@ pub(super) fn authorize_source(
             .map_err(|error| format!("{error} Polling resumes when the key is usable."))
     };
     if mapping.source == SourceKind::Queue {
-        let Some(queue) = broker.queue(ResourceId(mapping.source_id)) else {
+        let Some(queue) = broker.queues().get(ResourceId(mapping.source_id)) else {
             return Ok(());
         };
         let source = TargetInfo::of_queue(&queue);
@@ -63,7 +63,7 @@ pub(super) fn authorize_source(
         return check(&source, "sqs:DeleteMessage", grant);
     }
     let (Some(stream), Some(arn)) = (
-        broker.stream_by_id(mapping.source_id),
+        broker.streams().get(mapping.source_id),
         Arn::parse(&mapping.source_arn),
     ) else {
         return Ok(());

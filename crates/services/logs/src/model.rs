@@ -94,7 +94,7 @@ impl Policy {
     }
 
     pub(crate) fn list(broker: &Broker, account: AccountId, region: &Region) -> Vec<Self> {
-        let rows = broker.documents(&Self::key(account, region, ""));
+        let rows = broker.catalog().documents(&Self::key(account, region, ""));
         rows.into_iter().map(|(_, policy)| policy).collect()
     }
 }
@@ -177,8 +177,11 @@ impl Group {
         region: &Region,
         name: &str,
     ) -> Result<Option<Self>, RouteError> {
-        let stream = stream_region(region)
-            .and_then(|region| broker.find_local_stream(account, &region, &stream_name(name)));
+        let stream = stream_region(region).and_then(|region| {
+            broker
+                .streams()
+                .find_local(account, &region, &stream_name(name))
+        });
         stream.and_then(Self::from_stream).transpose()
     }
 
@@ -195,7 +198,9 @@ impl Group {
             return Ok(groups);
         };
         while groups.len() < limit {
-            let page = broker.streams(account, &region, after.as_deref(), LIST_PAGE_ROWS);
+            let page = broker
+                .streams()
+                .list(account, &region, after.as_deref(), LIST_PAGE_ROWS);
             let Some(last) = page.last() else { break };
             after = Some(last.row.name.clone());
             for group in page.into_iter().map(Arc::new).filter_map(Self::from_stream) {

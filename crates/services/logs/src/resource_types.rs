@@ -281,6 +281,7 @@ impl ResourceType for ResourcePolicy {
         Ok(cx
             .host
             .broker()
+            .catalog()
             .document(&key)
             .map(|policy: Policy| Physical::new(policy.name)))
     }

@@ -72,8 +72,12 @@ async fn add_status(
 ) -> Result<(), RouteError> {
     let checkpoint = Progress::start(filter).load(broker, group.event_shard());
     let progress = checkpoint.await?.progress;
-    let ends = broker.shard_ends(group.event_shard(), None).await?;
+    let ends = broker
+        .streams()
+        .shard_ends(group.event_shard(), None)
+        .await?;
     let oldest = broker
+        .streams()
         .read_shard(group.event_shard(), progress.next, 1, 1)
         .await?;
     // Counts batches, because the number of matching events is unknown until they are read.

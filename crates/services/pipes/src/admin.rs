@@ -62,6 +62,7 @@ async fn list(
     let after = request.after.as_ref().map(|name| format!("{prefix}{name}"));
     let values = scope
         .broker
+        .catalog()
         .values(PipeRow::KIND, &prefix, after.as_deref(), PIPES_MAX);
     let rows = values
         .into_iter()
@@ -85,7 +86,7 @@ async fn list(
 
 async fn show(call: AdminCall<'_>, scope: &Scope, name: &str) -> Result<PipeDetails, ViewError> {
     let key = row_name(scope.account, &scope.region, name);
-    let row: Option<PipeRow> = scope.broker.try_document(&key)?;
+    let row: Option<PipeRow> = scope.broker.catalog().try_document(&key)?;
     let row = row.ok_or_else(|| scope.missing("pipe", name))?;
     let backlog = backlogs(call.host, std::slice::from_ref(&row)).await;
     let backlog = backlog.first().copied().flatten();
@@ -180,7 +181,7 @@ async fn backlogs(host: &Host, rows: &[PipeRow]) -> Vec<Option<Backlog>> {
     distinct.dedup_by_key(|queue| queue.id);
     let meter = LagMeter::new(host.broker());
     let (holds, streams) = join(
-        timeout(BACKLOG_TIMEOUT, host.broker().queue_stats(&distinct)),
+        timeout(BACKLOG_TIMEOUT, host.broker().queues().stats(&distinct)),
         join_all(rows.iter().map(|row| stream_backlog(host, &meter, row))),
     )
     .await;

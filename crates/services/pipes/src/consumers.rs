@@ -20,7 +20,10 @@ use crate::shapes::KinesisStreamStartPosition;
 /// Lists the pipes that read streams, for one account or for all accounts.
 pub(crate) fn list(host: &Host, account: Option<AccountId>) -> Vec<Consumer> {
     let prefix = account.map(|account| format!("{account}:"));
-    let rows = host.broker().documents(&prefix.unwrap_or_default());
+    let rows = host
+        .broker()
+        .catalog()
+        .documents(&prefix.unwrap_or_default());
     rows.into_iter()
         .filter_map(|(_, row)| consumer(host, row))
         .collect()

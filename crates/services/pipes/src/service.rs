@@ -63,7 +63,11 @@ impl Service for Pipes {
             &arn.region,
             arn.resource.trim_start_matches("pipe/"),
         );
-        let tags = host.broker().document::<PipeRow>(&name).map(|row| row.tags);
+        let tags = host
+            .broker()
+            .catalog()
+            .document::<PipeRow>(&name)
+            .map(|row| row.tags);
         Box::pin(ready(Ok(tags.map(|tags| Resource { policy: None, tags }))))
     }
 
@@ -106,6 +110,7 @@ impl Taggable for Pipes {
     ) -> Pending<'a, Vec<Tagged>> {
         let rows = host
             .broker()
+            .catalog()
             .documents::<PipeRow>(&row_name(caller.account, &caller.region, ""))
             .into_iter();
         let all = rows.map(|(_, row)| Tagged {

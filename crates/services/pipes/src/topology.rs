@@ -14,6 +14,7 @@ pub(crate) async fn graph(host: &Host, account: AccountId) -> Result<Graph, View
     let (mut graph, meter) = (Graph::default(), LagMeter::new(host.broker()));
     for (_, row) in host
         .broker()
+        .catalog()
         .documents::<PipeRow>(&format!("{account}:"))
         .into_iter()
         .take(NODES_MAX)

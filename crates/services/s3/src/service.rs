@@ -226,6 +226,7 @@ impl Service for S3 {
             ready(Bytes::new()).boxed()
         };
         host.broker()
+            .peers()
             .set_owner_handler(OwnerKind::Buckets, Arc::new(wake));
     }
 

@@ -170,6 +170,9 @@ pub(crate) async fn update_index(
     {
         // Returning an error would repeat the invocation. The next failure writes the entry again, and a stale one expires.
         let limit = (!had_failed).then_some(INDEX_BYTES_MAX);
-        let _ = broker.write_blobs(&store, Vec::new(), writes, limit).await;
+        let _ = broker
+            .blobs()
+            .write(&store, Vec::new(), writes, limit)
+            .await;
     }
 }

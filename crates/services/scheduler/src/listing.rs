@@ -55,7 +55,7 @@ async fn read_range(
         ..ListBlobs::default()
     };
     let stores = timers.stores();
-    let list = |store| timers.broker.list_blobs(store, request.clone());
+    let list = |store| timers.broker.blobs().list(store, request.clone());
     let pages = try_join_all(stores.iter().map(list)).await?;
     let ends = pages.iter().filter(|page| page.is_truncated);
     let after = ends
@@ -129,7 +129,7 @@ pub(crate) async fn failing_groups(timers: Timers<'_>) -> Result<Vec<String>, Ro
         ..ListBlobs::default()
     };
     let stores = timers.stores();
-    let list = |store| timers.broker.list_blobs(store, request.clone());
+    let list = |store| timers.broker.blobs().list(store, request.clone());
     let pages = try_join_all(stores.iter().map(list)).await?;
     Ok(pages.into_iter().flat_map(|page| page.prefixes).collect())
 }
@@ -158,7 +158,7 @@ pub(crate) async fn load(
     // The second attempt follows a concurrent update.
     for _ in 0..2 {
         if timer.is_none() {
-            timer = broker.blob(store, key).await?;
+            timer = broker.blobs().get(store, key).await?;
         }
         let Some(blob) = timer.take() else {
             return Ok(None);

@@ -82,7 +82,7 @@ impl<'a> GroupKey<'a> {
 
     /// The group in the local catalog.
     pub(crate) fn find(self, broker: &Broker) -> Result<Option<Group>, RouteError> {
-        Ok(self.stored_or_default(broker.try_document(&self.row_name())?))
+        Ok(self.stored_or_default(broker.catalog().try_document(&self.row_name())?))
     }
 
     pub(crate) fn is_active(self, broker: &Broker) -> Result<bool, RouteError> {
@@ -111,7 +111,8 @@ impl<'a> GroupKey<'a> {
         for store in self.timers(broker).stores() {
             found.extend(
                 broker
-                    .list_blobs(&store, request.clone())
+                    .blobs()
+                    .list(&store, request.clone())
                     .await?
                     .blobs
                     .into_iter()
@@ -148,6 +149,7 @@ impl Group {
             name,
         };
         let stored = broker
+            .catalog()
             .documents::<Self>(&key("").row_name())
             .into_iter()
             .map(|(_, group)| group);
@@ -177,7 +179,8 @@ impl Schedule {
         blob: &Blob,
     ) -> Result<Option<Self>, RouteError> {
         let data = broker
-            .read_blob_chunk(store, blob.chunks.first().copied().unwrap_or_default())
+            .blobs()
+            .read_chunk(store, blob.chunks.first().copied().unwrap_or_default())
             .await?;
         data.map(|data| decode_row("schedule", &blob.key, &data))
             .transpose()

@@ -89,7 +89,7 @@ async fn next_due(timers: Timers<'_>) -> Result<Vec<Entry>, RouteError> {
             count_max: SAMPLED_SCHEDULES_MAX as u64,
             ..ListBlobs::default()
         };
-        let page = timers.broker.list_blobs(&store, request).await?;
+        let page = timers.broker.blobs().list(&store, request).await?;
         found.extend(page.blobs.into_iter().map(|blob| (store.clone(), blob)));
     }
     found.sort_by_key(|(_, blob)| blob.due_at);

@@ -64,7 +64,7 @@ pub(crate) async fn admit(
             || !queue.partitions.iter().any(|partition| {
                 *available
                     .entry(*partition)
-                    .or_insert_with(|| broker.accepts_messages(*partition))
+                    .or_insert_with(|| broker.queues().accepts_messages(*partition))
             })
     });
     if quotas.is_enabled() {
@@ -99,7 +99,7 @@ fn divert_copies(
         if to.queue.subscription.is_none()
             && is_blocked(&to.queue)
             && topic.can_defer_delivery()
-            && let Some(queue) = broker.queue(ResourceId::implicit(to.subscription))
+            && let Some(queue) = broker.queues().get(ResourceId::implicit(to.subscription))
         {
             to.queue = queue;
             held += 1;

@@ -10,7 +10,8 @@ const KIND: &str = "certificate";
 pub(crate) async fn publish(broker: &Broker, name: &str, pem: String) -> Result<(), RouteError> {
     // `Changed` means that the certificate is already stored, because its name is derived from its content.
     match broker
-        .put_shared(KIND, name, pem.into(), &Precondition::Absent)
+        .shared_store()
+        .put(KIND, name, pem.into(), &Precondition::Absent)
         .await?
     {
         PutResult::Done | PutResult::Changed => Ok(()),
@@ -20,5 +21,5 @@ pub(crate) async fn publish(broker: &Broker, name: &str, pem: String) -> Result<
 
 /// Returns the named certificate, in PEM form.
 pub(crate) async fn find(broker: &Broker, name: &str) -> Result<Option<Bytes>, RouteError> {
-    broker.get_shared(KIND, name).await
+    broker.shared_store().get(KIND, name).await
 }

@@ -47,7 +47,7 @@ impl FanOutWorker<'_> {
         let key = |pending: &PendingFanOut| (pending.topic, pending.partition);
         let mut paused = BTreeMap::new();
         loop {
-            let mut pending = broker.pending_fan_outs();
+            let mut pending = broker.topics().pending_fan_outs();
             self.backlog.store(
                 pending.iter().map(|one| one.backlog).sum(),
                 Ordering::Relaxed,
@@ -56,10 +56,10 @@ impl FanOutWorker<'_> {
             pending.retain(|one| !paused.contains_key(&key(one)));
             if pending.is_empty() {
                 match paused.values().min() {
-                    Some(until) => timeout_at(*until, broker.fan_out_added())
+                    Some(until) => timeout_at(*until, broker.topics().fan_out_added())
                         .await
                         .unwrap_or_default(),
-                    None => broker.fan_out_added().await,
+                    None => broker.topics().fan_out_added().await,
                 }
             }
             let pages = stream::iter(pending).map(|one| async move {
@@ -81,15 +81,15 @@ impl FanOutWorker<'_> {
     /// Sends a stored message to one page of subscriptions, and returns the delay before the next page.
     async fn step(&self, pending: &PendingFanOut) -> Result<Duration, RouteError> {
         let broker = self.host.broker();
-        if !broker.has_capacity_for_page(pending.partition) {
+        if !broker.topics().has_capacity_for_page(pending.partition) {
             return Ok(DRAIN_DELAY);
         }
-        let record = broker.fan_out_record(pending).await?;
+        let record = broker.topics().fan_out_record(pending).await?;
         let mut size = self
             .page_max
             .min(PAGE_BYTES_MAX / record.payload.len().max(1));
         loop {
-            let page = broker.fan_out_page(pending, size).await?;
+            let page = broker.topics().fan_out_page(pending, size).await?;
             let has_pushes = page
                 .subscribers
                 .subscriptions

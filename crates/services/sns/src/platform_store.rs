@@ -94,7 +94,7 @@ pub(crate) async fn endpoint(
 }
 
 async fn get(broker: &Broker, kind: &str, name: &str) -> Result<Option<Attributes>, RouteError> {
-    let found = broker.get_shared(kind, name).await?;
+    let found = broker.shared_store().get(kind, name).await?;
     found.map(|value| read(&value)).transpose()
 }
 
@@ -119,7 +119,7 @@ pub(crate) async fn change(
     edit: impl Fn(&mut Attributes) + Send + Sync,
 ) -> Result<Changed, RouteError> {
     for _ in 0..CHANGE_ATTEMPTS_MAX {
-        let Some(before) = broker.get_shared(kind, name).await? else {
+        let Some(before) = broker.shared_store().get(kind, name).await? else {
             return Ok(Changed::NotFound);
         };
         let mut attributes = read(&before)?;
@@ -129,7 +129,8 @@ pub(crate) async fn change(
             return Ok(Changed::Same);
         }
         let put = broker
-            .put_shared(kind, name, after, &Precondition::Value(before))
+            .shared_store()
+            .put(kind, name, after, &Precondition::Value(before))
             .await?;
         match put {
             PutResult::Done => return Ok(Changed::Done),

@@ -65,7 +65,7 @@ impl<'a> Message<'a> {
     }
 
     /// Derives the message ID from the topic and the text, so that the message is delivered once even if another node
-    /// publishes it again after a failover ([`Broker::publish_once`]).
+    /// publishes it again after a failover ([`levada_broker::Topics::publish_once`]).
     #[must_use]
     pub(crate) fn once(self, topic: u64) -> Self {
         let named = format!("{topic} {}", self.outgoing.message);
@@ -118,14 +118,16 @@ impl Publisher<'_> {
     ) -> Result<Result<Vec<Published>, AwsError>, PublishError> {
         for _ in 0..PUBLISH_ATTEMPTS_MAX {
             // Checked first, because loading the subscribers of a large topic is slow.
-            if self.broker.unfiltered_subscription_count(topic) * messages.len() > direct_copies_max
-                && let Some(topic) = self.broker.topic(topic)
+            if self.broker.topics().unfiltered_subscription_count(topic) * messages.len()
+                > direct_copies_max
+                && let Some(topic) = self.broker.topics().get(topic)
                 && topic.can_defer_delivery()
             {
                 return self.store(&topic, messages).await;
             }
             let subscribers = self
                 .broker
+                .topics()
                 .subscribers(topic)
                 .ok_or(RouteError::NoSuchTopic)?;
             let topic_attributes = attributes_for_publishing(&subscribers.topic.row);
@@ -179,9 +181,17 @@ impl Publisher<'_> {
             tally.delivered = tally.delivered.saturating_sub(admitted.held);
             let published = match (messages, &outgoing[..]) {
                 ([message], [one]) if message.is_once => {
-                    self.broker.publish_once(&subscribers.topic, one).await
+                    self.broker
+                        .topics()
+                        .publish_once(&subscribers.topic, one)
+                        .await
                 }
-                _ => self.broker.publish(&subscribers.topic, &outgoing).await,
+                _ => {
+                    self.broker
+                        .topics()
+                        .publish(&subscribers.topic, &outgoing)
+                        .await
+                }
             };
             match published {
                 Ok(published) if published.len() == messages.len() => {

@@ -195,8 +195,8 @@ async fn find(
             continue;
         };
         let (queue, is_pushed) = match target {
-            Target::Queue(key) => (broker.find_local_queue(key), false),
-            Target::Pushed(queue) => (broker.queue(*queue), true),
+            Target::Queue(key) => (broker.queues().find_local(key), false),
+            Target::Pushed(queue) => (broker.queues().get(*queue), true),
         };
         found.missing += u64::from(queue.is_none());
         let is_open = |queue: &Arc<Queue>| {
@@ -245,7 +245,7 @@ pub(crate) fn queue_of(
     let recipient = Recipient::new(topic, row);
     let subscribed = match &recipient.target {
         Some(Target::Queue(key)) if recipient.fits(attributes) => {
-            host.broker().find_local_queue(key)
+            host.broker().queues().find_local(key)
         }
         _ => None,
     };
@@ -263,7 +263,8 @@ pub(crate) fn queue_of(
 fn dead_letter_queue(host: &Host, topic: &Topic, recipient: &Recipient) -> Option<Arc<Queue>> {
     let queue = host
         .broker()
-        .find_local_queue(recipient.dead_letter_queue.as_ref()?)?;
+        .queues()
+        .find_local(recipient.dead_letter_queue.as_ref()?)?;
     let is_fit = !queue.settings.fifo || topic.is_fifo();
     (is_fit
         && recipient

@@ -29,12 +29,12 @@ use crate::{filters, recipients};
 /// Runs the replays of the topics whose partitions this node leads, until it is dropped.
 pub(crate) async fn run_replays(host: Arc<Host>) {
     let broker = host.broker().clone();
-    let mut watch = broker.watch_replays();
+    let mut watch = broker.topics().watch_replays();
     let mut replays = Supervisor::new(&broker, "archive-replay");
     loop {
         // Mark the watch as seen before listing the replays, so that a concurrent change is not missed.
         watch.mark_seen();
-        for row in broker.unfinished_replays() {
+        for row in broker.topics().unfinished_replays() {
             if replays.handles().len() >= CONCURRENT_REPLAYS_MAX {
                 break;
             }
@@ -120,7 +120,7 @@ impl ReplayTask {
 
     /// Runs one step. It reloads the subscription, its policies and the replay's progress, which may all have changed.
     async fn step(&self) -> Result<StepOutcome, RouteError> {
-        let Some(subscribers) = self.broker.subscribers(self.topic) else {
+        let Some(subscribers) = self.broker.topics().subscribers(self.topic) else {
             return Ok(StepOutcome::Cancelled);
         };
         let subscriptions = &subscribers.subscriptions;
@@ -128,17 +128,20 @@ impl ReplayTask {
         let Some(subscription) = index.ok().and_then(|index| subscriptions.get(index)) else {
             return Ok(StepOutcome::Cancelled);
         };
-        let is_leader = self.broker.leads_archive(&subscribers.topic);
+        let is_leader = self.broker.topics().leads_archive(&subscribers.topic);
         if subscription.row.replay != self.replay || !is_leader {
             return Ok(StepOutcome::Cancelled);
         }
         let policy = replay_policy_of(&subscription.row);
-        let known = self.broker.replay_of(&subscribers.topic, self.subscription);
+        let known = self
+            .broker
+            .topics()
+            .replay_of(&subscribers.topic, self.subscription);
         let known = known.filter(|known| known.replay == self.replay);
         let step = match known {
             Some(known) if known.status() == ReplayStatus::Done => return Ok(StepOutcome::Done),
             Some(known) if known.next != 0 => {
-                let waiting = self.broker.archive_outbox_len(&subscribers.topic);
+                let waiting = self.broker.topics().archive_outbox_len(&subscribers.topic);
                 if waiting.is_none_or(|waiting| waiting >= REPLAY_OUTBOX_ITEMS_MAX) {
                     return Ok(StepOutcome::Blocked);
                 }
@@ -153,7 +156,11 @@ impl ReplayTask {
             }
             _ => self.first_step(&subscribers, policy).await?,
         };
-        let done = self.broker.replay(&subscribers.topic, step).await?;
+        let done = self
+            .broker
+            .topics()
+            .replay(&subscribers.topic, step)
+            .await?;
         Ok(match done.status() {
             ReplayStatus::UnderWay => StepOutcome::Advanced,
             ReplayStatus::Full => StepOutcome::Blocked,
@@ -177,6 +184,7 @@ impl ReplayTask {
                 let from = Timestamp::from_millis(from_ms);
                 let ends = self
                     .broker
+                    .topics()
                     .archive_ends(&subscribers.topic, Some(from))
                     .await;
                 ends?.since
@@ -205,9 +213,10 @@ impl ReplayTask {
         known: ReplayOutcome,
     ) -> Result<Option<Replay>, RouteError> {
         let (messages_max, bytes_max) = (REPLAY_STEP_MESSAGES_MAX, REPLAY_STEP_BYTES_MAX);
-        let read = self
-            .broker
-            .read_archive(&only.topic, known.next, messages_max, bytes_max);
+        let read =
+            self.broker
+                .topics()
+                .read_archive(&only.topic, known.next, messages_max, bytes_max);
         let read = read.await?;
         if read.next <= known.next {
             return Ok(None);
@@ -231,6 +240,7 @@ impl ReplayTask {
                 }
                 let topic = &only.topic;
                 self.broker
+                    .topics()
                     .find_replay_destination(topic, &to, message.group)
             });
             messages.extend(destination.map(|destination| ReplayedMessage {

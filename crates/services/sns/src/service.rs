@@ -134,7 +134,8 @@ impl Service for Sns {
         Box::pin(async move {
             let topic = host
                 .broker()
-                .find_topic(arn.account, &arn.region, arn.resource)
+                .topics()
+                .find(arn.account, &arn.region, arn.resource)
                 .await?;
             Ok(topic.map(|topic| Resource {
                 policy: topic.row.attributes.get("Policy").cloned(),

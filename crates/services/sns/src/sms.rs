@@ -26,7 +26,10 @@ pub(crate) async fn settings(
     account: AccountId,
     region: &Region,
 ) -> Result<Attributes, RouteError> {
-    let found = broker.get_shared(KIND, &name_of(account, region)).await?;
+    let found = broker
+        .shared_store()
+        .get(KIND, &name_of(account, region))
+        .await?;
     found.map_or(Ok(BTreeMap::new()), |value| platform_store::read(&value))
 }
 

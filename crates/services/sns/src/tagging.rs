@@ -22,7 +22,8 @@ impl Taggable for Tagging {
         Box::pin(async move {
             let rows = host
                 .broker()
-                .topics(caller.account, &caller.region, after, limit)
+                .topics()
+                .list(caller.account, &caller.region, after, limit)
                 .into_iter();
             Ok(rows
                 .map(|row| Tagged {

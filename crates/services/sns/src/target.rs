@@ -21,7 +21,8 @@ impl Target for Sns {
         let arn = TopicArn::parse(route.target, "TopicArn").ok()?;
         let topic = host
             .broker()
-            .find_local_topic(arn.account, &arn.region, arn.name.as_str());
+            .topics()
+            .find_local(arn.account, &arn.region, arn.name.as_str());
         let resource = topic.as_ref().map(|topic| Resource {
             policy: topic.row.attributes.get("Policy").cloned(),
             tags: topic.row.tags.clone(),
@@ -72,7 +73,8 @@ fn deduplicates_by_content(Write { host, target, .. }: Write<'_>) -> bool {
     let name = target.arn.rsplit(':').next().unwrap_or_default();
     let topic = host
         .broker()
-        .find_local_topic(target.owner, &target.region, name);
+        .topics()
+        .find_local(target.owner, &target.region, name);
     topic.is_some_and(|topic| {
         attributes_for_publishing(&topic.row)
             .properties()

@@ -68,7 +68,7 @@ fn may_decrypt(call: AdminCall<'_>, caller: &Caller) -> Result<(), ViewError> {
         scope.region.clone(),
         name.parse().map_err(|_| missing())?,
     );
-    let queue = scope.broker.find_local_queue(&key).ok_or_else(missing)?;
+    let queue = scope.broker.queues().find_local(&key).ok_or_else(missing)?;
     check_key(call.host, caller, &queue, RECEIVE_KEY_OPERATIONS).map_err(ViewError::denied)
 }
 
@@ -109,7 +109,8 @@ async fn list(call: AdminCall<'_>, scope: &Scope, request: &Request) -> Value {
         &|after| {
             scope
                 .broker
-                .queues(scope.account, &scope.region, prefix, after, PAGE)
+                .queues()
+                .list(scope.account, &scope.region, prefix, after, PAGE)
         },
         &|queue: &Arc<Queue>| (queue.name.to_string(), queue.arn.to_string()),
     );
@@ -130,9 +131,11 @@ async fn show(call: AdminCall<'_>, scope: &Scope, name: &str) -> Result<Value, V
     let queue = find(scope, name).await?;
     let (found, holds) = collect_stats(call, std::slice::from_ref(&queue)).await;
     let partitions = holds.get(&queue.id).map_or(&[][..], Vec::as_slice);
-    let mut sources = scope
-        .broker
-        .dead_letter_sources(queue.id, None, DEAD_LETTER_SOURCES_MAX);
+    let mut sources =
+        scope
+            .broker
+            .queues()
+            .dead_letter_sources(queue.id, None, DEAD_LETTER_SOURCES_MAX);
     sources.retain(|source| call.may_list(&source.arn));
     let names = NodeNames::new(scope.broker.peer_addresses());
     let blocked_groups = if may_have_blocked_groups(&queue, total_counts(queue.id, &holds)) {
@@ -187,7 +190,11 @@ async fn peek(
         after.extend(others.map(|other| (*other, u64::MAX)));
     }
     let selection = in_flight::selection(request.state.as_deref())?;
-    let peek = scope.broker.peek(&queue, selection, &after, count).await?;
+    let peek = scope
+        .broker
+        .queues()
+        .peek(&queue, selection, &after, count)
+        .await?;
     let mut messages = Vec::with_capacity(peek.messages.len());
     for message in peek.messages {
         messages.push(crate::actions::describe_message(host, &queue, message).await);
@@ -207,7 +214,7 @@ async fn find(scope: &Scope, name: &str) -> Result<Arc<Queue>, ViewError> {
     let missing = || scope.missing("queue", name);
     let parsed = name.parse().map_err(|_| missing())?;
     let broker = &scope.broker;
-    let found = broker.find_queue(scope.account, &scope.region, &parsed);
+    let found = broker.queues().find(scope.account, &scope.region, &parsed);
     found.await?.ok_or_else(missing)
 }
 
@@ -219,7 +226,7 @@ async fn collect_stats(
     let broker = call.host.broker();
     let found: Vec<Option<DeadLetters>> = queues
         .iter()
-        .map(|queue| broker.dead_letters_of(queue))
+        .map(|queue| broker.queues().dead_letters_of(queue))
         .collect();
     let targets = found.iter().flatten().filter_map(|d| d.queue.clone());
     let all: BTreeMap<ResourceId, Arc<Queue>> = queues
@@ -229,7 +236,7 @@ async fn collect_stats(
         .map(|queue| (queue.id, queue))
         .collect();
     let all: Vec<Arc<Queue>> = all.into_values().collect();
-    let holds = broker.queue_stats(&all).await;
+    let holds = broker.queues().stats(&all).await;
     (found, holds)
 }
 

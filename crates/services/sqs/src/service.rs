@@ -73,7 +73,8 @@ impl Service for Sqs {
             };
             let queue = host
                 .broker()
-                .find_queue(arn.account, &arn.region, &name)
+                .queues()
+                .find(arn.account, &arn.region, &name)
                 .await?;
             Ok(queue.map(|queue| Resource {
                 policy: queue.attributes.get("Policy").cloned(),

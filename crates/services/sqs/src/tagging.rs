@@ -24,7 +24,8 @@ impl Taggable for Tagging {
         Box::pin(async move {
             let rows = host
                 .broker()
-                .queues(caller.account, &caller.region, "", after, limit)
+                .queues()
+                .list(caller.account, &caller.region, "", after, limit)
                 .into_iter();
             Ok(rows
                 .map(|row| Tagged {

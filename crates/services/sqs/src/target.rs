@@ -25,7 +25,7 @@ impl Target for Sqs {
             name,
         } = route.target.parse().ok()?;
         Some(
-            match host.broker().find_local_queue(&(account, region, name)) {
+            match host.broker().queues().find_local(&(account, region, name)) {
                 Some(queue) => TargetInfo::of_queue(&queue),
                 None => TargetInfo::new("sqs:SendMessage", &Arn::parse(route.target)?, None),
             },
@@ -49,11 +49,8 @@ impl Target for Sqs {
                 Some(
                     !host
                         .broker()
-                        .find_local_queue(&(
-                            target.owner,
-                            target.region.clone(),
-                            name.parse().ok()?,
-                        ))?
+                        .queues()
+                        .find_local(&(target.owner, target.region.clone(), name.parse().ok()?))?
                         .settings
                         .content_based_deduplication,
                 )

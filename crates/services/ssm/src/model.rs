@@ -63,7 +63,7 @@ pub(crate) fn list(
     after: Option<&str>,
 ) -> impl Iterator<Item = Result<ParameterRow, AwsError>> {
     let after = after.map(|name| row_name(caller, name));
-    let rows = broker.values(
+    let rows = broker.catalog().values(
         ParameterRow::KIND,
         &row_name(caller, ""),
         after.as_deref(),

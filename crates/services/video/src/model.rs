@@ -64,7 +64,7 @@ impl Document for VideoStream {
 impl VideoStream {
     /// Reads the local catalog, which may lag.
     pub(crate) fn find(broker: &Broker, key: &StreamKey) -> Option<Self> {
-        broker.document(&key.to_string())
+        broker.catalog().document(&key.to_string())
     }
 
     /// Like [`Self::find`], but catches up with the leader before it reports a missing stream.
@@ -82,7 +82,9 @@ impl VideoStream {
 
     /// An account's streams in a region, ordered by name.
     pub(crate) fn list(broker: &Broker, account: AccountId, region: &Region) -> Vec<Self> {
-        let all = broker.documents::<Self>(&format!("{account}/{region}/"));
+        let all = broker
+            .catalog()
+            .documents::<Self>(&format!("{account}/{region}/"));
         all.into_iter().map(|(_, row)| row).collect()
     }
 }

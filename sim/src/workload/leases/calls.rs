@@ -76,7 +76,10 @@ pub(super) async fn call(
 
 async fn find(broker: &Broker) -> Result<Arc<Table>, Failed> {
     let region = Region::us_east_1();
-    let found = broker.find_table(AccountId::DEFAULT, &region, NAME).await?;
+    let found = broker
+        .tables()
+        .find(AccountId::DEFAULT, &region, NAME)
+        .await?;
     found.ok_or(Failed::NoTable)
 }
 
@@ -96,7 +99,7 @@ async fn put(
         writes: vec![one],
         ..WriteItems::default()
     };
-    let done = broker.write_items(&[table], writes).await?;
+    let done = broker.tables().write_items(&[table], writes).await?;
     let result = done.results.into_iter().next().ok_or(Failed::Unknown)?;
     let observed = item::read(&result.item);
     match (result.status(), observed) {
@@ -120,7 +123,7 @@ async fn get(broker: &Broker, table: Arc<Table>, number: u64) -> Result<Response
         reads: vec![one],
         bytes_max: u64::MAX,
     };
-    let reply = broker.read_items(&[table], &read).await?;
+    let reply = broker.tables().read_items(&[table], &read).await?;
     let found = reply.items.first().ok_or(Failed::Unknown)?;
     Ok(Response::Found(
         item::read(&found.item).into_iter().collect(),
@@ -133,6 +136,6 @@ async fn query(broker: &Broker, table: Arc<Table>, query: QueryTable) -> Result<
         version: table.row.config_version,
         ..query
     };
-    let page = broker.query_table(&table, &query).await?;
+    let page = broker.tables().query(&table, &query).await?;
     Ok(Response::Found(item::read_all(&page.items)))
 }

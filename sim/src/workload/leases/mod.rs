@@ -74,7 +74,7 @@ pub(super) async fn run(shared: Arc<Shared>) {
             on_demand: true,
             ..TableRow::default()
         };
-        matches!(broker.create_table(row).await, Ok(Ok(_)))
+        matches!(broker.tables().create(row).await, Ok(Ok(_)))
     })
     .await;
     for n in 0..WORKERS {
@@ -137,7 +137,7 @@ async fn add_index(shared: Arc<Shared>, mut random: Random) {
             }),
             throughput: None,
         });
-        matches!(broker.change_table(row).await, Ok(Ok(_)))
+        matches!(broker.tables().change(row).await, Ok(Ok(_)))
     })
     .await;
     shared.leases.indexed.store(true, Ordering::Relaxed);
@@ -146,6 +146,9 @@ async fn add_index(shared: Arc<Shared>, mut random: Random) {
 /// The table as this node knows it.
 async fn find(broker: &Broker) -> Option<Arc<levada_broker::Table>> {
     let region = Region::us_east_1();
-    let found = broker.find_table(AccountId::DEFAULT, &region, NAME).await;
+    let found = broker
+        .tables()
+        .find(AccountId::DEFAULT, &region, NAME)
+        .await;
     found.ok().flatten()
 }

@@ -90,7 +90,7 @@ async fn create(shared: &Shared) {
             if find(&broker).await.is_some() {
                 return true;
             }
-            matches!(broker.create_stream(row, SHARDS).await, Ok(Ok(_)))
+            matches!(broker.streams().create(row, SHARDS).await, Ok(Ok(_)))
         });
         if created.await == Some(true) {
             return;
@@ -104,7 +104,10 @@ async fn create(shared: &Shared) {
 /// The stream as this node knows it.
 async fn find(broker: &Broker) -> Option<Arc<Stream>> {
     let region = Region::us_east_1();
-    let found = broker.find_stream(AccountId::DEFAULT, &region, NAME).await;
+    let found = broker
+        .streams()
+        .find(AccountId::DEFAULT, &region, NAME)
+        .await;
     found.ok().flatten()
 }
 
@@ -153,7 +156,11 @@ pub(crate) async fn put_blocks(shared: Arc<Shared>) {
         };
         let put = shared.access.call(machine, move |broker| async move {
             let stream = find(&broker).await?;
-            broker.put_records(&stream, vec![record]).await.ok()
+            broker
+                .streams()
+                .put_records(&stream, vec![record])
+                .await
+                .ok()
         });
         put.await;
     }
@@ -164,7 +171,7 @@ pub(crate) async fn delete(shared: Arc<Shared>) {
     for machine in (0..shared.access.machines()).cycle() {
         let deleted = shared.access.call(machine, |broker| async move {
             let stream = find(&broker).await?;
-            broker.delete_stream(&stream).await.ok()?.ok()
+            broker.streams().delete(&stream).await.ok()?.ok()
         });
         if deleted.await.flatten().is_some() {
             return;

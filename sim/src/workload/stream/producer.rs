@@ -101,9 +101,13 @@ async fn put(
     let puts = shared.access.call(machine, move |broker| async move {
         let stream = find(&broker).await?;
         if is_compressed {
-            broker.put_records_compressed(&stream, call).await.ok()
+            broker
+                .streams()
+                .put_records_compressed(&stream, call)
+                .await
+                .ok()
         } else {
-            broker.put_records(&stream, call).await.ok()
+            broker.streams().put_records(&stream, call).await.ok()
         }
     });
     let Some(Some(puts)) = puts.await else {

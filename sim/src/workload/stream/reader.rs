@@ -114,10 +114,12 @@ impl Follower {
         let read = self.shared.access.call(machine, move |broker| async move {
             if waits {
                 broker
+                    .streams()
                     .await_shard(&shard, from, records_max, bytes_max, wait)
                     .await
             } else {
                 broker
+                    .streams()
                     .read_shard(&shard, from, records_max, bytes_max)
                     .await
             }
@@ -159,7 +161,7 @@ impl Follower {
             .map(|at| (at + offset).saturating_sub(SEARCH_MS));
         let ends = self.shared.access.call(machine, move |broker| async move {
             let at = since_ms.map(Timestamp::from_millis);
-            broker.shard_ends(&shard, at).await
+            broker.streams().shard_ends(&shard, at).await
         });
         let Some(Ok(ends)) = ends.await else {
             return;

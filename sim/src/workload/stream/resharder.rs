@@ -65,8 +65,8 @@ async fn change(broker: &Broker, draw: Draw) -> Option<(Step, bool)> {
     }
     let step = choose(&stream, draw)?;
     let started = match &step {
-        Step::Reshard(step) => broker.reshard(&stream, step.clone()).await,
-        Step::Count(count) => broker.update_shard_count(&stream, *count).await,
+        Step::Reshard(step) => broker.streams().reshard(&stream, step.clone()).await,
+        Step::Count(count) => broker.streams().update_shard_count(&stream, *count).await,
     };
     Some((step, matches!(started, Ok(Ok(_)))))
 }

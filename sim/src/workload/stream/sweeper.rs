@@ -75,8 +75,10 @@ async fn sweep_shard(shared: &Shared, machine: MachineId, shard: &ShardRow) -> O
         let target = shard.clone();
         let read = shared.access.call(machine, move |broker| async move {
             // The leader's end, which this machine may not have reached.
-            let ends = broker.shard_ends(&target, None).await.ok()?;
-            let read = broker.read_shard(&target, from, RECORDS_MAX, BYTES_MAX);
+            let ends = broker.streams().shard_ends(&target, None).await.ok()?;
+            let read = broker
+                .streams()
+                .read_shard(&target, from, RECORDS_MAX, BYTES_MAX);
             Some((ends, read.await.ok()?))
         });
         let Some((ends, read)) = read.await.flatten() else {

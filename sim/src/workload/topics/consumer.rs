@@ -49,7 +49,7 @@ async fn take(
     let machine = random.index(shared.access.machines());
     let of = queue.clone();
     let received = shared.access.call(machine, move |broker| async move {
-        broker.receive(&of, options).await
+        broker.queues().receive(&of, options).await
     });
     let Some(Ok(received)) = received.await else {
         return false;
@@ -68,7 +68,7 @@ async fn take(
     let machine = random.index(shared.access.machines());
     let of = queue.clone();
     let deleted = shared.access.call(machine, move |broker| async move {
-        broker.delete(&of, &receipts).await
+        broker.queues().delete_messages(&of, &receipts).await
     });
     // If the delete fails, the messages may be delivered again.
     let _ = deleted.await;

@@ -135,7 +135,7 @@ async fn create(shared: &Shared, plan: Plan) {
             if find(&broker, plan.name).await.is_some() {
                 return true;
             }
-            matches!(broker.create_topic(row).await, Ok(Ok(_)))
+            matches!(broker.topics().create(row).await, Ok(Ok(_)))
         });
         if created.await == Some(true) {
             return;
@@ -153,6 +153,9 @@ async fn create(shared: &Shared, plan: Plan) {
 /// The topic as this node knows it.
 async fn find(broker: &Broker, name: &str) -> Option<Arc<Topic>> {
     let region = Region::us_east_1();
-    let found = broker.find_topic(AccountId::DEFAULT, &region, name).await;
+    let found = broker
+        .topics()
+        .find(AccountId::DEFAULT, &region, name)
+        .await;
     found.ok().flatten()
 }

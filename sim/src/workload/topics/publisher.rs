@@ -115,7 +115,7 @@ async fn publish_at(
 ) -> Option<Vec<Published>> {
     let topic = find(broker, plan.name).await?;
     for _ in 0..ADDRESSING_ATTEMPTS_MAX {
-        let subscribers = broker.subscribers(topic.row.topic)?;
+        let subscribers = broker.topics().subscribers(topic.row.topic)?;
         let mut outgoing = Vec::with_capacity(messages.len());
         for (message, id) in messages {
             let to = addressed(broker, &subscribers, plan, message.number).await?;
@@ -135,7 +135,7 @@ async fn publish_at(
                 destinations: to.into_iter().map(destination).collect(),
             });
         }
-        match broker.publish(&subscribers.topic, &outgoing).await {
+        match broker.topics().publish(&subscribers.topic, &outgoing).await {
             Ok(published) => return Some(published),
             Err(PublishError::Stale) => {}
             Err(_) => return None,
@@ -191,6 +191,9 @@ async fn addressed(
 async fn queue_of(broker: &Broker, name: &str) -> Option<Arc<Queue>> {
     let name: QueueName = name.parse().ok()?;
     let region = Region::us_east_1();
-    let found = broker.find_queue(AccountId::DEFAULT, &region, &name).await;
+    let found = broker
+        .queues()
+        .find(AccountId::DEFAULT, &region, &name)
+        .await;
     found.ok().flatten()
 }

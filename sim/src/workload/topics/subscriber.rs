@@ -145,7 +145,7 @@ async fn subscribe(
         confirmed_by_owner: true,
         ..SubscriptionRow::default()
     };
-    let subscribed = broker.subscribe(row, None).await.ok()?.ok()?;
+    let subscribed = broker.topics().subscribe(row, None).await.ok()?.ok()?;
     let filter = subscribed.row.attributes.get(FILTER)?.parse().ok()?;
     Some((subscribed.row.subscription, Filter(filter)))
 }
@@ -155,13 +155,13 @@ async fn set_filter(broker: &Broker, subscription: u64, filter: Filter) -> bool 
     if broker.catch_up_catalog().await.is_err() {
         return false;
     }
-    let Ok(Some(before)) = broker.find_subscription(subscription).await else {
+    let Ok(Some(before)) = broker.topics().find_subscription(subscription).await else {
         return false;
     };
     let mut row = before.to_row();
     row.attributes
         .insert(FILTER.to_owned(), filter.0.to_string());
-    matches!(broker.set_subscription(row, None).await, Ok(Ok(_)))
+    matches!(broker.topics().set_subscription(row, None).await, Ok(Ok(_)))
 }
 
 /// Returns whether it succeeded. A missing subscription counts as success, as in the SNS API.
@@ -169,6 +169,9 @@ async fn unsubscribe(broker: &Broker, plan: Plan, subscription: u64) -> bool {
     let Some(topic) = find(broker, plan.name).await else {
         return false;
     };
-    let result = broker.unsubscribe(topic.row.topic, subscription, 0).await;
+    let result = broker
+        .topics()
+        .unsubscribe(topic.row.topic, subscription, 0)
+        .await;
     matches!(result, Ok(Ok(()) | Err(CatalogError::NoSuchSubscription)))
 }

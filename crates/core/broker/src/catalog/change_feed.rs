@@ -12,7 +12,7 @@ use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use crate::broker::Broker;
+use crate::broker::CatalogValues;
 
 /// Minimum interval between full rescans, which limits the work that a series of elections causes.
 const RESCAN_INTERVAL_MIN: Duration = Duration::from_millis(100);
@@ -95,9 +95,9 @@ impl CatalogChangeFeed {
     }
 }
 
-impl Broker {
+impl CatalogValues {
     /// Subscribes to all changes of the local catalog.
-    pub fn catalog_change_feed(&self) -> CatalogChangeFeed {
+    pub fn change_feed(&self) -> CatalogChangeFeed {
         CatalogChangeFeed {
             receiver: self.router.catalog().row_changes().subscribe(),
             pending: CatalogChanges::All,

@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-use crate::broker::Broker;
+use crate::broker::CatalogValues;
 
 /// Maximum number of attempts at an update that conflicts with concurrent updates.
 const UPDATE_ATTEMPTS_MAX: usize = 16;
@@ -59,7 +59,7 @@ pub fn decode_row<T: DeserializeOwned>(
     })
 }
 
-impl Broker {
+impl CatalogValues {
     /// Reads a row from the local catalog. Returns `None` if it is missing or unreadable.
     pub fn document<T: Document>(&self, name: &str) -> Option<T> {
         self.try_document(name).ok()?

@@ -10,7 +10,7 @@ use levada_router::{CatalogLeaderLoop, CatalogResult, RouteError, method, unexpe
 use levada_rpc::Class;
 use levada_types::boxed;
 
-use crate::broker::Broker;
+use crate::broker::CatalogValues;
 
 /// How long a write waits for members to apply the change. An unreachable member catches up later.
 const PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
@@ -26,21 +26,21 @@ pub struct MembershipView {
 
 const MIGRATION_POLL_INTERVAL: std::time::Duration = std::time::Duration::from_millis(20);
 
-impl Broker {
+impl CatalogValues {
     /// A counter that increases with every change of the local catalog.
     #[inline]
-    pub fn catalog_generation(&self) -> u64 {
+    pub fn generation(&self) -> u64 {
         self.router.catalog().generation()
     }
 
-    /// Waits until [`Self::catalog_generation`] differs from `generation`.
+    /// Waits until [`Self::generation`] differs from `generation`.
     #[boxed]
-    pub async fn catalog_changed(&self, generation: u64) {
+    pub async fn changed(&self, generation: u64) {
         self.router.catalog_changed(generation).await;
     }
 
     /// Drives a loop that does cluster-wide work only while this node leads the catalog.
-    pub fn catalog_leader_loop(&self) -> CatalogLeaderLoop {
+    pub fn leader_loop(&self) -> CatalogLeaderLoop {
         self.router.catalog_leader_loop()
     }
 
@@ -55,11 +55,11 @@ impl Broker {
     #[boxed]
     pub async fn wait_cluster_created(&self) {
         loop {
-            let generation = self.catalog_generation();
+            let generation = self.generation();
             if self.router.is_cluster_created() {
                 break;
             }
-            self.catalog_changed(generation).await;
+            self.changed(generation).await;
         }
         // A new format does not change the catalog's generation.
         while self.format() < levada_engine::FORMAT_MIN {
@@ -68,7 +68,7 @@ impl Broker {
     }
 
     /// Whether the local catalog is empty: it has no resources, and no value has ever been written.
-    pub fn is_catalog_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.router.catalog().read(|catalog| {
             catalog.values_version() == 0
                 && catalog.queues().next().is_none()
@@ -120,7 +120,7 @@ impl Broker {
 
     /// Whether every other member, including unresponsive ones, confirms within `timeout` that its catalog is current.
     #[boxed]
-    pub async fn confirm_catalog_everywhere(&self, timeout: Duration) -> bool {
+    pub async fn confirm_everywhere(&self, timeout: Duration) -> bool {
         let mut others = self.router.members().all();
         others.remove(&self.router.node());
         let confirmations = others.into_keys().map(|node| async move {

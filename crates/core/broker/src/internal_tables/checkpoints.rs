@@ -8,16 +8,16 @@ use levada_router::RouteError;
 use levada_types::boxed;
 
 use super::table::{InternalTable, InternalWrite, Precondition, PutResult};
-use crate::broker::Broker;
+use crate::broker::Checkpoints;
 
 const TABLE_NAME: &str = "checkpoints";
 /// Number of checkpoints that one command deletes.
 const DELETES_PER_COMMAND: usize = 100;
 
-impl Broker {
+impl Checkpoints {
     /// Returns the checkpoint that a reader has stored for a shard.
     #[boxed]
-    pub async fn checkpoint(&self, reader: &str, shard: &str) -> Result<Option<Bytes>, RouteError> {
+    pub async fn get(&self, reader: &str, shard: &str) -> Result<Option<Bytes>, RouteError> {
         match InternalTable::open(self, TABLE_NAME).await? {
             Some(table) => table.get(reader, shard).await,
             None => Ok(None),
@@ -26,7 +26,7 @@ impl Broker {
 
     /// Stores a reader's checkpoint for a shard if the stored checkpoint still equals `known`. Returns false otherwise.
     #[boxed]
-    pub async fn set_checkpoint(
+    pub async fn set(
         &self,
         reader: &str,
         shard: &str,
@@ -49,7 +49,7 @@ impl Broker {
 
     /// Lists up to `max` checkpoints of a reader whose names follow `after`, ordered by name.
     #[boxed]
-    pub async fn checkpoints(
+    pub async fn list(
         &self,
         reader: &str,
         after: Option<&str>,
@@ -63,7 +63,7 @@ impl Broker {
 
     /// Lists the readers that have checkpoints.
     #[boxed]
-    pub async fn checkpoint_readers(&self) -> Result<BTreeSet<String>, RouteError> {
+    pub async fn readers(&self) -> Result<BTreeSet<String>, RouteError> {
         match InternalTable::open(self, TABLE_NAME).await? {
             Some(table) => table.kinds().await,
             None => Ok(BTreeSet::new()),
@@ -72,11 +72,7 @@ impl Broker {
 
     /// Deletes the checkpoints of a reader that have these names.
     #[boxed]
-    pub async fn remove_named_checkpoints(
-        &self,
-        reader: &str,
-        names: &[String],
-    ) -> Result<(), RouteError> {
+    pub async fn remove_named(&self, reader: &str, names: &[String]) -> Result<(), RouteError> {
         let table = InternalTable::open(self, TABLE_NAME).await?;
         let Some(table) = table.filter(|_| !names.is_empty()) else {
             return Ok(());
@@ -92,7 +88,7 @@ impl Broker {
 
     /// Deletes all checkpoints of a reader.
     #[boxed]
-    pub async fn remove_checkpoints(&self, reader: &str) -> Result<(), RouteError> {
+    pub async fn remove(&self, reader: &str) -> Result<(), RouteError> {
         let Some(table) = InternalTable::open(self, TABLE_NAME).await? else {
             return Ok(());
         };

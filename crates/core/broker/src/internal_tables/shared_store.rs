@@ -7,14 +7,14 @@ use levada_router::RouteError;
 use levada_types::boxed;
 
 use super::table::{InternalTable, InternalWrite, Precondition, PutResult};
-use crate::broker::Broker;
+use crate::broker::SharedStore;
 
 const TABLE_NAME: &str = "shelf";
 
-impl Broker {
+impl SharedStore {
     /// Reads a value from the shared store.
     #[boxed]
-    pub async fn get_shared(&self, kind: &str, name: &str) -> Result<Option<Bytes>, RouteError> {
+    pub async fn get(&self, kind: &str, name: &str) -> Result<Option<Bytes>, RouteError> {
         match InternalTable::open(self, TABLE_NAME).await? {
             Some(table) => table.get(kind, name).await,
             None => Ok(None),
@@ -23,7 +23,7 @@ impl Broker {
 
     /// Creates or replaces a value, if the precondition holds.
     #[boxed]
-    pub async fn put_shared(
+    pub async fn put(
         &self,
         kind: &str,
         name: &str,
@@ -42,7 +42,7 @@ impl Broker {
 
     /// Deletes a value. It succeeds if the value does not exist.
     #[boxed]
-    pub async fn remove_shared(&self, kind: &str, name: &str) -> Result<(), RouteError> {
+    pub async fn remove(&self, kind: &str, name: &str) -> Result<(), RouteError> {
         let Some(table) = InternalTable::open(self, TABLE_NAME).await? else {
             return Ok(());
         };
@@ -57,7 +57,7 @@ impl Broker {
 
     /// Lists up to `max` values of a kind whose names follow `after`, ordered by name.
     #[boxed]
-    pub async fn list_shared(
+    pub async fn list(
         &self,
         kind: &str,
         after: Option<&str>,

@@ -78,7 +78,7 @@ pub struct InternalWrite<'a> {
 /// does not allow.
 ///
 /// Every replica holds the values in memory, so the caller must bound their total size. Use a [`crate::BlobStore`]
-/// for bulk data, and [`Broker::set_values`] for small values that every node must read locally.
+/// for bulk data, and [`crate::CatalogValues::set_values`] for small values that every node must read locally.
 pub struct InternalTable<'a> {
     broker: &'a Broker,
     table: Arc<Table>,
@@ -89,7 +89,10 @@ impl<'a> InternalTable<'a> {
     #[boxed]
     pub async fn open(broker: &'a Broker, table_name: &str) -> Result<Option<Self>, RouteError> {
         let (account, region, name) = catalog_key(table_name)?;
-        let table = broker.find_any_table(account, &region, &name).await?;
+        let table = broker
+            .tables()
+            .find_any_table(account, &region, &name)
+            .await?;
         Ok(table.map(|table| Self { broker, table }))
     }
 
@@ -102,7 +105,8 @@ impl<'a> InternalTable<'a> {
             }
             match broker
                 .with_quota_mode(QuotaMode::Exempt)
-                .create_table(catalog_row(table_name)?)
+                .tables()
+                .create(catalog_row(table_name)?)
                 .await?
             {
                 Ok(table) => return Ok(Self { broker, table }),
@@ -117,7 +121,10 @@ impl<'a> InternalTable<'a> {
     /// Whether the local catalog has the table. No other node is contacted.
     pub fn exists(broker: &Broker, table_name: &str) -> bool {
         catalog_key(table_name).is_ok_and(|(account, region, name)| {
-            broker.find_local_table(account, &region, &name).is_some()
+            broker
+                .tables()
+                .find_local(account, &region, &name)
+                .is_some()
         })
     }
 
@@ -134,7 +141,7 @@ impl<'a> InternalTable<'a> {
             bytes_max: PAGE_BYTES_MAX,
         };
         let tables = std::slice::from_ref(&self.table);
-        let reply = self.broker.read_items(tables, &read).await?;
+        let reply = self.broker.tables().read_items(tables, &read).await?;
         let found = reply.items.into_iter().next();
         let found = found.filter(|found| !found.item.is_empty());
         let found = found.map(|found| decode_entry(&found.item)).transpose()?;
@@ -198,7 +205,7 @@ impl<'a> InternalTable<'a> {
             ..QueryTable::default()
         };
         loop {
-            let page = self.broker.query_table(&self.table, &scan).await?;
+            let page = self.broker.tables().query(&self.table, &scan).await?;
             for item in &page.items {
                 if visit(item)? {
                     return Ok(true);
@@ -214,7 +221,7 @@ impl<'a> InternalTable<'a> {
     /// The number of values and their total size.
     #[boxed]
     pub async fn size(&self) -> Result<TableSizeReply, RouteError> {
-        self.broker.table_size(&self.table).await
+        self.broker.tables().size(&self.table).await
     }
 
     /// Applies the writes atomically. If the transaction fails, the result describes the first rejected write.
@@ -233,6 +240,7 @@ impl<'a> InternalTable<'a> {
             ..WriteItems::default()
         };
         let outcome = broker
+            .tables()
             .write_items_unchecked(std::slice::from_ref(table), writes)
             .await?;
         let mut statuses = outcome.results.iter().map(|result| result.status());
@@ -261,7 +269,7 @@ impl<'a> InternalTable<'a> {
             bytes_max: PAGE_BYTES_MAX,
             ..QueryTable::default()
         };
-        let page = self.broker.query_table(&self.table, &query).await?;
+        let page = self.broker.tables().query(&self.table, &query).await?;
         page.items.iter().map(|item| decode_entry(item)).collect()
     }
 }

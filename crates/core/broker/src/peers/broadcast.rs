@@ -7,12 +7,12 @@ use levada_router::{Hooks, Router};
 use levada_rpc::{Class, Peer, RemoteError};
 use levada_types::NodeId;
 
-use crate::broker::Broker;
+use crate::broker::Peers;
 use crate::state::peer_handlers::{Channel, Listener, Listeners};
 
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Broker {
+impl Peers {
     /// Sends a message to the reachable peers without waiting. Delivery is not guaranteed.
     pub fn broadcast(&self, channel: Channel, message: &Bytes) {
         send(&self.router, channel, message);

@@ -13,7 +13,7 @@ use levada_rpc::{CallError, Class, RemoteError};
 use levada_types::{PartitionId, boxed};
 use tokio::time::Instant;
 
-use crate::broker::Broker;
+use crate::broker::Peers;
 use crate::state::peer_handlers::{OwnerHandler, OwnerHandlers, OwnerKind};
 
 /// How long a call waits for the partition to have a leader.
@@ -21,7 +21,7 @@ const LEADER_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Delay before a retry if the last known leader is unreachable or has lost its leadership.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
-impl Broker {
+impl Peers {
     /// Sets the handler for requests about the resources of a kind that this node owns.
     pub fn set_owner_handler(&self, kind: OwnerKind, handler: OwnerHandler) {
         self.state.owner_handlers.set(kind, handler);

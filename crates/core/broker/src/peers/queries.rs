@@ -8,11 +8,11 @@ use levada_router::{Hooks, method};
 use levada_rpc::{Class, RemoteError};
 use levada_types::{NodeId, boxed};
 
-use crate::broker::Broker;
+use crate::broker::Peers;
 use crate::state::State;
 use crate::state::peer_handlers::{QueryHandler, QueryKind};
 
-impl Broker {
+impl Peers {
     /// Sets this node's handler for a kind of query. The handler must not own the broker. Only the first call has an
     /// effect.
     pub fn set_query_handler(&self, kind: QueryKind, handler: QueryHandler) {

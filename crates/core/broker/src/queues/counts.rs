@@ -9,10 +9,10 @@ use levada_rpc::{Class, RemoteError};
 use levada_types::{PartitionId, ResourceId};
 use prost::Message as _;
 
-use crate::broker::Broker;
+use crate::broker::Queues;
 use crate::model::QueueCounts;
 
-impl Broker {
+impl Queues {
     /// The message counts of a queue partition from its leader, or from the local replica if the leader does not
     /// respond.
     pub(crate) async fn partition_counts(

@@ -13,26 +13,24 @@ use levada_router::{CatalogResult, RouteError, unexpected_outcome};
 use levada_types::{AccountId, PartitionId, QueueName, Region, ResourceId, boxed};
 
 use super::messages::{LatestQueue, Source};
-use crate::broker::Broker;
+use crate::broker::Queues;
 use crate::model::{Queue, QueueCounts};
 
-impl Broker {
+impl Queues {
     /// Finds a queue by name. On a miss, it catches up with the catalog's leader and tries again.
     #[boxed]
-    pub async fn find_queue(
+    pub async fn find(
         &self,
         account: AccountId,
         region: &Region,
         name: &QueueName,
     ) -> Result<Option<Arc<Queue>>, RouteError> {
         let key = (account, region.clone(), name.clone());
-        self.router
-            .find_in_catalog(|| self.find_local_queue(&key))
-            .await
+        self.router.find_in_catalog(|| self.find_local(&key)).await
     }
 
     /// Finds a queue by name in the local catalog.
-    pub fn find_local_queue(&self, key: &(AccountId, Region, QueueName)) -> Option<Arc<Queue>> {
+    pub fn find_local(&self, key: &(AccountId, Region, QueueName)) -> Option<Arc<Queue>> {
         let (account, region, name) = key;
         let read = |catalog: &levada_engine::Catalog| {
             let row = catalog.queue_by_name(&account.to_string(), region.as_str(), name.as_str());
@@ -43,19 +41,19 @@ impl Broker {
     }
 
     /// Finds a queue by ID in the local catalog.
-    pub fn queue(&self, id: ResourceId) -> Option<Arc<Queue>> {
+    pub fn get(&self, id: ResourceId) -> Option<Arc<Queue>> {
         self.state.queues.queue_by_id(self.router.catalog(), id)
     }
 
     /// Whether an account has at least `count` queues in the local catalog.
-    pub fn has_queue_count_at_least(&self, account: AccountId, count: usize) -> bool {
+    pub fn has_at_least(&self, account: AccountId, count: usize) -> bool {
         let (catalog, account) = (self.router.catalog(), account.to_string());
         catalog.read(|catalog| catalog.has_queue_count_at_least(&account, count))
     }
 
     /// Lists up to `max` queues of an account and region whose names start with `prefix` and follow `after`, ordered by
     /// name.
-    pub fn queues(
+    pub fn list(
         &self,
         account: AccountId,
         region: &Region,
@@ -90,7 +88,7 @@ impl Broker {
 
     /// Creates a queue and configures its partitions. The command's `partitions` field is overwritten.
     #[boxed]
-    pub async fn create_queue(&self, mut command: CreateQueue) -> CatalogResult<Arc<Queue>> {
+    pub async fn create(&self, mut command: CreateQueue) -> CatalogResult<Arc<Queue>> {
         command.partitions = if command.name.ends_with(".fifo") {
             let limit = command.attributes.get("FifoThroughputLimit");
             let single = limit.is_none_or(|limit| limit != "perMessageGroupId");
@@ -110,7 +108,7 @@ impl Broker {
 
     /// Sets attributes and reconfigures the queue's partitions. An empty value removes an attribute.
     #[boxed]
-    pub async fn set_queue_attributes(
+    pub async fn set_attributes(
         &self,
         queue: &Queue,
         attributes: BTreeMap<String, String>,
@@ -133,7 +131,7 @@ impl Broker {
 
     /// Deletes a queue. The leaders of its partitions drop its messages when they see the change in the catalog.
     #[boxed]
-    pub async fn delete_queue(&self, queue: &Queue) -> CatalogResult<()> {
+    pub async fn delete(&self, queue: &Queue) -> CatalogResult<()> {
         self.update_catalog(catalog::Kind::DeleteQueue(DeleteQueue {
             queue: queue.id.0,
         }))
@@ -142,11 +140,7 @@ impl Broker {
 
     /// Adds tags to a queue, or replaces their values.
     #[boxed]
-    pub async fn tag_queue(
-        &self,
-        queue: &Queue,
-        tags: BTreeMap<String, String>,
-    ) -> CatalogResult<()> {
+    pub async fn tag(&self, queue: &Queue, tags: BTreeMap<String, String>) -> CatalogResult<()> {
         self.update_catalog(catalog::Kind::TagQueue(TagQueue {
             queue: queue.id.0,
             tags,
@@ -156,7 +150,7 @@ impl Broker {
 
     /// Removes tags from a queue.
     #[boxed]
-    pub async fn untag_queue(&self, queue: &Queue, keys: Vec<String>) -> CatalogResult<()> {
+    pub async fn untag(&self, queue: &Queue, keys: Vec<String>) -> CatalogResult<()> {
         self.update_catalog(catalog::Kind::UntagQueue(UntagQueue {
             queue: queue.id.0,
             keys,
@@ -166,7 +160,7 @@ impl Broker {
 
     /// Deletes all messages of a queue. A purge within 60 seconds of the previous one is rejected.
     #[boxed]
-    pub async fn purge_queue(&self, queue: &Arc<Queue>) -> CatalogResult<()> {
+    pub async fn purge(&self, queue: &Arc<Queue>) -> CatalogResult<()> {
         // Purge the partitions in the returned row, because the queue may have gained some since the caller looked it
         // up.
         let row = match self
@@ -216,7 +210,7 @@ impl Broker {
     /// Starts a message move task (`StartMessageMoveTask`). The command's `to_move` field is overwritten.
     #[boxed]
     pub async fn start_move_task(&self, mut command: StartMoveTask) -> CatalogResult<MoveTaskRow> {
-        if let Some(source) = self.queue(ResourceId(command.source)) {
+        if let Some(source) = self.get(ResourceId(command.source)) {
             command.to_move = self.counts(&source).await?.ready;
         }
         self.change_move_task(catalog::Kind::StartMoveTask(command))
@@ -290,7 +284,7 @@ impl Broker {
         queue: ResourceId,
         partition: PartitionId,
     ) -> Result<(), RouteError> {
-        if self.queue(queue).is_none() {
+        if self.get(queue).is_none() {
             self.router.catch_up_catalog().await?;
         }
         self.router.configure_resource(queue, partition).await

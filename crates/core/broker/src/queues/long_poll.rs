@@ -13,7 +13,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::guarded_receive::GuardedReceive;
 use super::messages::{Source, claim_command, next_late_claim};
-use crate::broker::Broker;
+use crate::broker::Queues;
 use crate::model::ReceiveOptions;
 
 /// How long a long poll on several partitions trusts local replicas that appear empty. Replicas may lag, so the poll
@@ -29,7 +29,7 @@ enum WakeReason {
     PendingReceive,
 }
 
-impl Broker {
+impl Queues {
     pub(super) async fn long_poll(
         &self,
         source: &dyn Source,

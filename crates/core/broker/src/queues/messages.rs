@@ -18,7 +18,7 @@ use levada_router::{ClaimGuard, PartitionRoute, REQUEST_TIMEOUT, RouteError};
 use levada_types::{PartitionId, Receipt, ResourceId, boxed};
 
 use super::guarded_receive::GuardedReceive;
-use crate::broker::Broker;
+use crate::broker::{Broker, Queues};
 use crate::model::{PartitionSet, Queue, ReceiveOptions, Received};
 
 /// When a partition has had no live leader for this long, a receive moves on to the queue's other partitions.
@@ -47,7 +47,7 @@ impl Source for Queue {
         broker: &'a Broker,
         partition: PartitionId,
     ) -> BoxFuture<'a, Result<(), RouteError>> {
-        Box::pin(broker.reconfigure_queue(self.id, partition))
+        Box::pin(broker.queues().reconfigure_queue(self.id, partition))
     }
 }
 
@@ -59,7 +59,8 @@ impl Source for LatestQueue<'_> {
     fn partition_set(&self) -> PartitionSet {
         let Self(broker, queue) = self;
         broker
-            .queue(queue.id)
+            .queues()
+            .get(queue.id)
             .as_deref()
             .filter(|now| now.version > queue.version)
             .unwrap_or(queue)
@@ -85,7 +86,7 @@ pub(super) type LateClaim<'a> = (
 /// The messages that a receive has claimed in one partition.
 pub(super) type PartitionClaims = (ReceiveOutcome, ClaimGuard);
 
-impl Broker {
+impl Queues {
     /// Stores messages, and returns when they are on the disks of a majority. For a FIFO queue, each returned position
     /// is a [`Queue::sequence`].
     #[boxed]
@@ -303,7 +304,7 @@ impl Broker {
 
     /// Deletes messages. The results are in the order of the receipts.
     #[boxed]
-    pub async fn delete(
+    pub async fn delete_messages(
         &self,
         queue: &Arc<Queue>,
         receipts: &[Receipt],

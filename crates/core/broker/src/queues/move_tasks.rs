@@ -88,7 +88,7 @@ async fn run_task(broker: &Broker, group: &Group, task: MoveTaskRow) {
         _ => ((rate / cost / BATCHES_PER_S) as usize).clamp(1, BATCH_MESSAGES_MAX),
     };
     while group.is_leader() {
-        let Some(current) = broker.move_task(task.task) else {
+        let Some(current) = broker.queues().move_task(task.task) else {
             return;
         };
         let started = Instant::now();
@@ -135,7 +135,8 @@ enum BatchOutcome {
 
 fn source_partition_count(broker: &Broker, task: &MoveTaskRow) -> usize {
     broker
-        .queue(ResourceId(task.source))
+        .queues()
+        .get(ResourceId(task.source))
         .map_or(1, |queue| queue.partitions.len().max(1))
 }
 
@@ -170,7 +171,7 @@ async fn move_batch(
             (0, source) => ResourceId(source),
             (destination, _) => ResourceId(destination),
         };
-        let Some(queue) = broker.queue(to) else {
+        let Some(queue) = broker.queues().get(to) else {
             return BatchOutcome::Failed("AWS.SimpleQueueService.NonExistentQueue".into());
         };
         let Some(to_partition) = queue.partition_for(&record.group, position) else {

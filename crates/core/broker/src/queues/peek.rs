@@ -14,7 +14,7 @@ use levada_rpc::RemoteError;
 use levada_types::{NodeId, PartitionId, ResourceId, Timestamp, boxed};
 use prost::Message as _;
 
-use crate::broker::Broker;
+use crate::broker::Queues;
 use crate::model::{Queue, QueueCounts};
 use crate::state::queues::State;
 use crate::state::queues::delivery_failures::DeliveryFailure;
@@ -121,13 +121,10 @@ impl PeekedMessage {
     }
 }
 
-impl Broker {
+impl Queues {
     /// The statistics of each partition of these queues. Waits up to the request timeout for an unresponsive leader.
     #[boxed]
-    pub async fn queue_stats(
-        &self,
-        queues: &[Arc<Queue>],
-    ) -> BTreeMap<ResourceId, Vec<QueuePartition>> {
+    pub async fn stats(&self, queues: &[Arc<Queue>]) -> BTreeMap<ResourceId, Vec<QueuePartition>> {
         let mut by_partition: BTreeMap<PartitionId, Vec<u64>> = BTreeMap::new();
         for queue in queues {
             for partition in &queue.partitions {
@@ -175,7 +172,7 @@ impl Broker {
         let target = &policy.target;
         let key = (target.account, target.region.clone(), target.name.clone());
         Some(DeadLetters {
-            queue: self.find_local_queue(&key),
+            queue: self.find_local(&key),
             policy,
         })
     }

@@ -9,7 +9,7 @@ use levada_router::RouteError;
 use levada_types::{PartitionId, Receipt, ResourceId, Timestamp, boxed};
 
 use super::messages::Source;
-use crate::broker::Broker;
+use crate::broker::{Broker, Queues};
 use crate::model::{PartitionSet, Queue, ReceiveOptions, Received};
 use crate::state::queues::delivery_failures::DeliveryFailure;
 
@@ -36,7 +36,7 @@ impl Source for SinglePartition<'_> {
     }
 }
 
-impl Broker {
+impl Queues {
     /// Waits until a delivery queue has claimable messages in partitions that this node leads, and returns those
     /// partitions. Each partition is reported once, so the caller must drain it. Only one task may call this method.
     #[boxed]
@@ -44,7 +44,7 @@ impl Broker {
         let ready_partitions = &self.state.queues.ready;
         loop {
             let ready = std::mem::take(&mut *ready_partitions.lock());
-            let is_unknown = |(queue, _): &(ResourceId, PartitionId)| self.queue(*queue).is_none();
+            let is_unknown = |(queue, _): &(ResourceId, PartitionId)| self.get(*queue).is_none();
             if ready.iter().any(is_unknown) && self.router.catch_up_catalog().await.is_err() {
                 // Catching up with the catalog failed, so requeue the partitions and try again.
                 ready_partitions.lock().extend(ready);
@@ -53,7 +53,7 @@ impl Broker {
             let partitions: Vec<_> = ready
                 .into_iter()
                 .filter(|(_, partition)| self.is_leader_of(*partition))
-                .filter_map(|(queue, partition)| Some((self.queue(queue)?, partition)))
+                .filter_map(|(queue, partition)| Some((self.get(queue)?, partition)))
                 .filter(|(queue, _)| queue.subscription.is_some())
                 .collect();
             if !partitions.is_empty() {

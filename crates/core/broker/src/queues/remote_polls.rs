@@ -13,7 +13,7 @@ use levada_types::ResourceId;
 use prost::Message as _;
 use tokio::time::Instant;
 
-use crate::broker::Broker;
+use crate::broker::{Broker, Queues};
 use crate::model::PartitionSet;
 
 /// Maximum number of queue partitions that are watched on other nodes. Further polls are rejected.
@@ -28,7 +28,7 @@ const POLL_INTERVAL_MIN: Duration = Duration::from_millis(5);
 /// Delay before a failed request to the same leader is retried.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-impl Broker {
+impl Queues {
     /// Watches the partitions of a queue that have no local replica. The caller's poll must already be in the wait
     /// list.
     pub(super) fn watch_remote_partitions(&self, queue: &PartitionSet) -> Result<(), RouteError> {
@@ -50,7 +50,7 @@ impl Broker {
             watched.insert((queue.id, *partition));
             drop(watched);
             self.router
-                .spawn(watch_partition(self.clone(), route, queue.id));
+                .spawn(watch_partition(Broker::clone(self), route, queue.id));
         }
         Ok(())
     }

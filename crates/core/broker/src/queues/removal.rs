@@ -4,10 +4,10 @@ use levada_engine::proto::{Removal, RemoveMessages, command, outcome};
 use levada_router::RouteError;
 use levada_types::{PartitionId, boxed};
 
-use crate::broker::Broker;
+use crate::broker::Queues;
 use crate::model::Queue;
 
-impl Broker {
+impl Queues {
     /// Deletes or moves ready messages of one partition atomically, and returns how many were still ready.
     ///
     /// # Errors

@@ -15,7 +15,7 @@ use levada_types::{PartitionId, boxed};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::messages::{PartitionClaims, by_partition};
-use crate::broker::Broker;
+use crate::broker::Queues;
 use crate::model::{Queue, ReceiveOptions};
 
 /// Limits of the random backoff between sends that compete for a deduplication ID.
@@ -31,7 +31,7 @@ enum StoreOutcome {
     Fenced(u64),
 }
 
-impl Broker {
+impl Queues {
     /// Sends messages to a FIFO queue with several partitions, and returns one result per message. If a message fails,
     /// so do the later messages of its group.
     #[boxed]

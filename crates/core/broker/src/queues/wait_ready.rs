@@ -7,10 +7,10 @@ use levada_types::{PartitionId, ResourceId, boxed};
 use tokio::time::{Duration, Instant};
 
 use super::messages::{LatestQueue, Source as _};
-use crate::broker::Broker;
+use crate::broker::Queues;
 use crate::model::Queue;
 
-impl Broker {
+impl Queues {
     /// The bytes that a queue stores in these partitions, if local replicas have all those messages in memory.
     pub fn resident_bytes(&self, queue: ResourceId, partitions: &[PartitionId]) -> Option<usize> {
         let partition_bytes = |partition: &PartitionId| {

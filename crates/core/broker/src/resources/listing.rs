@@ -18,7 +18,7 @@ impl Broker {
         });
         numbers
             .into_iter()
-            .filter_map(|number| self.queue(number))
+            .filter_map(|number| self.queues().get(number))
             .collect()
     }
 
@@ -29,7 +29,9 @@ impl Broker {
             let rows = catalog.topics().filter(|row| row.account == account);
             rows.map(|row| row.topic).collect()
         });
-        ids.into_iter().filter_map(|id| self.topic(id)).collect()
+        ids.into_iter()
+            .filter_map(|id| self.topics().get(id))
+            .collect()
     }
 
     /// The user tables that match `is_selected`, which runs while the catalog is locked and must be quick.

@@ -53,12 +53,14 @@ impl Broker {
         });
         let mut errors = Vec::new();
         for id in queues {
-            if let Some(queue) = self.queue(id)
+            if let Some(queue) = self.queues().get(id)
                 && let Some(mut policy) = queue.attributes.get(POLICY_ATTRIBUTE).cloned()
                 && (edit.apply)(&mut policy)
             {
                 let attributes = [(POLICY_ATTRIBUTE.to_owned(), policy)].into();
-                let changed = self.set_queue_attributes(&queue, attributes, Some(queue.version));
+                let changed = self
+                    .queues()
+                    .set_attributes(&queue, attributes, Some(queue.version));
                 errors.extend(changed.await?.err());
             }
         }
@@ -68,12 +70,12 @@ impl Broker {
                 .get_mut(POLICY_ATTRIBUTE)
                 .is_some_and(edit.apply)
             {
-                errors.extend(self.set_topic(row).await?.err());
+                errors.extend(self.topics().set_topic(row).await?.err());
             }
         }
         for mut row in tables {
             if row.tags.get_mut(edit.table_tag).is_some_and(edit.apply) {
-                errors.extend(self.change_table(row).await?.err());
+                errors.extend(self.tables().change(row).await?.err());
             }
         }
         for mut row in streams {
@@ -85,7 +87,7 @@ impl Broker {
                 is_changed |= (edit.apply)(&mut queue.policy);
             }
             if is_changed {
-                errors.extend(self.change_stream(row).await?.err());
+                errors.extend(self.streams().change(row).await?.err());
             }
         }
         // Any other error means that the resource is being deleted.

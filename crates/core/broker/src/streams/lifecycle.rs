@@ -11,7 +11,7 @@ use levada_router::{CatalogResult, RouteError, unexpected_outcome};
 use levada_types::{AccountId, PartitionId, Region, boxed};
 
 use super::reshard::{self, Resharding};
-use crate::broker::Broker;
+use crate::broker::Streams;
 use crate::model::{Stream, is_open};
 
 /// Number of shards of a new stream that share a partition. A partition sustains a hundred times AWS's limit for a
@@ -19,22 +19,22 @@ use crate::model::{Stream, is_open};
 /// partitions (ADR 25).
 const SHARDS_PER_PARTITION: u32 = 4;
 
-impl Broker {
+impl Streams {
     /// Finds a stream by name. On a miss, it catches up with the catalog's leader and tries again.
     #[boxed]
-    pub async fn find_stream(
+    pub async fn find(
         &self,
         account: AccountId,
         region: &Region,
         name: &str,
     ) -> Result<Option<Arc<Stream>>, RouteError> {
         self.router
-            .find_in_catalog(|| self.find_local_stream(account, region, name))
+            .find_in_catalog(|| self.find_local(account, region, name))
             .await
     }
 
     /// Finds a stream by name in the local catalog.
-    pub fn find_local_stream(
+    pub fn find_local(
         &self,
         account: AccountId,
         region: &Region,
@@ -50,14 +50,14 @@ impl Broker {
     }
 
     /// Finds a stream by ID in the local catalog.
-    pub fn stream_by_id(&self, number: u64) -> Option<Arc<Stream>> {
+    pub fn get(&self, number: u64) -> Option<Arc<Stream>> {
         let catalog = self.router.catalog();
         let row = catalog.read(|catalog| catalog.stream(number).cloned())?;
         Stream::from_row(row).map(Arc::new)
     }
 
     /// Lists up to `max` streams of an account and region whose names follow `after`, ordered by name.
-    pub fn streams(
+    pub fn list(
         &self,
         account: AccountId,
         region: &Region,
@@ -72,7 +72,7 @@ impl Broker {
     }
 
     /// Counts an account's open shards and streams in a region.
-    pub fn stream_counts(&self, account: AccountId, region: &Region) -> StreamCounts {
+    pub fn counts(&self, account: AccountId, region: &Region) -> StreamCounts {
         let (account, region) = (account.to_string(), region.as_str());
         self.router.catalog().read(|catalog| {
             let mut counts = StreamCounts::default();
@@ -88,11 +88,7 @@ impl Broker {
     /// Creates a stream whose shards have equal hash key ranges, [`SHARDS_PER_PARTITION`] per partition. The caller
     /// sets the row's names and settings. The stream is `CREATING` when this returns.
     #[boxed]
-    pub async fn create_stream(
-        &self,
-        mut row: StreamRow,
-        shards: u32,
-    ) -> CatalogResult<Arc<Stream>> {
+    pub async fn create(&self, mut row: StreamRow, shards: u32) -> CatalogResult<Arc<Stream>> {
         let partitions = self
             .router
             .place_shards(shards.div_ceil(SHARDS_PER_PARTITION) as usize);
@@ -102,7 +98,7 @@ impl Broker {
 
     /// Replaces a stream's row if the stored version still equals `row.version`.
     #[boxed]
-    pub async fn change_stream(&self, row: StreamRow) -> CatalogResult<Arc<Stream>> {
+    pub async fn change(&self, row: StreamRow) -> CatalogResult<Arc<Stream>> {
         let version = row.version;
         self.set_stream(row, version).await
     }
@@ -112,7 +108,7 @@ impl Broker {
     pub async fn reshard(&self, stream: &Stream, step: Resharding) -> CatalogResult<Arc<Stream>> {
         let partitions = self.router.place_shards(1);
         let row = reshard::with_child_shards(&stream.row, &[step], &partitions);
-        self.change_stream(row).await
+        self.change(row).await
     }
 
     /// Starts to split and merge shards until there are `desired` open shards with equal hash key ranges.
@@ -125,15 +121,15 @@ impl Broker {
         let mut row = stream.row.clone();
         row.desired_shards = desired;
         row.set_status(StreamStatus::Updating);
-        self.change_stream(row).await
+        self.change(row).await
     }
 
     /// Starts to delete a stream. Its status is `DELETING` when this method returns.
     #[boxed]
-    pub async fn delete_stream(&self, stream: &Stream) -> CatalogResult<Arc<Stream>> {
+    pub async fn delete(&self, stream: &Stream) -> CatalogResult<Arc<Stream>> {
         let mut row = stream.row.clone();
         row.set_status(StreamStatus::Deleting);
-        self.change_stream(row).await
+        self.change(row).await
     }
 
     pub(super) async fn set_stream(

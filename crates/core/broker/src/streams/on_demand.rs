@@ -139,7 +139,9 @@ impl Autoscaler {
     async fn measure(&mut self, broker: &Broker, rows: &[StreamRow]) -> HashMap<u64, ShardLoad> {
         let shards = rows.iter().flat_map(|row| &row.shards);
         let shards: Vec<&ShardRow> = shards.filter(|shard| is_open(shard)).collect();
-        let queries = shards.iter().map(|shard| broker.shard_progress(shard));
+        let queries = shards
+            .iter()
+            .map(|shard| broker.streams().shard_progress(shard));
         let seen = join_all(queries).await;
         let now = Instant::now();
         let mut samples = HashMap::with_capacity(shards.len());

@@ -12,7 +12,7 @@ use levada_router::RouteError;
 use levada_types::limits::RECORDS_BYTES_MAX;
 use levada_types::{AccountId, PartitionId, Region, ResourceId, boxed};
 
-use crate::broker::Broker;
+use crate::broker::{Broker, StreamQueues};
 use crate::model::{PartitionSet, ReceiveOptions, ReceivedMessage, Stream};
 use crate::queues::{GuardedReceive, Source, by_partition, restore_request_order};
 
@@ -80,7 +80,7 @@ struct StreamQueueSource<'a> {
 
 impl Source for StreamQueueSource<'_> {
     fn partition_set(&self) -> PartitionSet {
-        let now = self.broker.stream_queue(self.queue.row().queue);
+        let now = self.broker.stream_queues().get(self.queue.row().queue);
         let stream = now.as_ref().map_or(&self.queue.stream, |now| &now.stream);
         partition_set_of(stream, self.id)
     }
@@ -90,24 +90,28 @@ impl Source for StreamQueueSource<'_> {
         broker: &'a Broker,
         partition: PartitionId,
     ) -> BoxFuture<'a, Result<(), RouteError>> {
-        Box::pin(broker.reconfigure_stream_queue(self.queue.row().queue, partition))
+        Box::pin(
+            broker
+                .stream_queues()
+                .reconfigure_stream_queue(self.queue.row().queue, partition),
+        )
     }
 }
 
-impl Broker {
+impl StreamQueues {
     /// Finds a queue by ID. If it is missing or not in use, catches up with the catalog's leader and tries again.
     #[boxed]
-    pub async fn find_stream_queue(&self, queue: u64) -> Result<Option<StreamQueue>, RouteError> {
-        let found = self.stream_queue(queue);
+    pub async fn find(&self, queue: u64) -> Result<Option<StreamQueue>, RouteError> {
+        let found = self.get(queue);
         if found.as_ref().is_some_and(|found| is_in_use(found.row())) {
             return Ok(found);
         }
         self.router.catch_up_catalog().await?;
-        Ok(self.stream_queue(queue))
+        Ok(self.get(queue))
     }
 
     /// Finds a queue by ID in the local catalog.
-    pub fn stream_queue(&self, queue: u64) -> Option<StreamQueue> {
+    pub fn get(&self, queue: u64) -> Option<StreamQueue> {
         let catalog = self.router.catalog();
         let (account, region, name) = catalog.read(|catalog| {
             let (stream, row) = catalog.stream_queue(queue)?;
@@ -121,13 +125,15 @@ impl Broker {
             })
         })?;
         let region = region.parse().ok()?;
-        let stream = self.find_local_stream(account.parse().ok()?, &region, &name)?;
+        let stream = self
+            .streams()
+            .find_local(account.parse().ok()?, &region, &name)?;
         StreamQueue::find(stream, |row| row.queue == queue)
     }
 
     /// Lists up to `max` queues of an account and region whose names follow `after` and whose streams match
     /// `is_selected`, ordered by name.
-    pub fn stream_queues(
+    pub fn list(
         &self,
         account: AccountId,
         region: &Region,
@@ -141,16 +147,14 @@ impl Broker {
                 catalog.stream_queues_after(&account, region.as_str(), after, max, is_selected);
             found.into_iter().map(|(_, row)| row.queue).collect()
         });
-        let queues = rows
-            .into_iter()
-            .filter_map(|queue| self.stream_queue(queue));
+        let queues = rows.into_iter().filter_map(|queue| self.get(queue));
         queues.collect()
     }
 
     /// Claims records, and waits up to `wait_ms` for the first one. Dropping the future or its result releases them.
     /// The `queue` field of each receipt is the shard's log.
     #[boxed]
-    pub async fn receive_from_stream(
+    pub async fn receive(
         &self,
         queue: &StreamQueue,
         record_set: RecordSet,
@@ -161,7 +165,7 @@ impl Broker {
             queue,
             id: queue.id(record_set),
         };
-        let mut guarded = self.receive_from(&source, options).await?;
+        let mut guarded = self.queues().receive_from(&source, options).await?;
         let messages = &mut guarded.received.messages;
         // The leader omits tiered records from its response, and records that exceed the response's size limit.
         let is_omitted = |message: &ReceivedMessage| message.record.position == 0;
@@ -200,14 +204,16 @@ impl Broker {
             found.map(|(_, shard)| shard.clone())
         });
         let shard = shard.ok_or(RouteError::NoSuchStream)?;
-        let read = self.read_shard(&shard, position, 1, RECORDS_BYTES_MAX);
+        let read = self
+            .streams()
+            .read_shard(&shard, position, 1, RECORDS_BYTES_MAX);
         let record = read.await?.records.into_iter().next();
         Ok(record.filter(|record| record.position == position))
     }
 
     /// Acknowledges records, which are not received again; results are in the order of the receipts.
     #[boxed]
-    pub async fn acknowledge_in_stream(
+    pub async fn acknowledge(
         &self,
         queue: &StreamQueue,
         record_set: RecordSet,
@@ -225,7 +231,7 @@ impl Broker {
 
     /// Makes dead letters receivable again; results are in the order of the receipts.
     #[boxed]
-    pub async fn restore_in_stream(
+    pub async fn restore(
         &self,
         queue: &StreamQueue,
         receipts: &[StreamReceipt],
@@ -275,7 +281,7 @@ impl Broker {
 
     /// Sets visibility timeouts, in milliseconds from now; results are in the order of the receipts.
     #[boxed]
-    pub async fn change_stream_visibility(
+    pub async fn change_visibility(
         &self,
         queue: &StreamQueue,
         record_set: RecordSet,
@@ -328,7 +334,9 @@ impl Broker {
             queue,
             id: queue.id(RecordSet::Live),
         };
-        self.propose_to_queue(&source, partition, kind).await
+        self.queues()
+            .propose_to_queue(&source, partition, kind)
+            .await
     }
 
     /// Configures the shards in a partition that lacks the queue. Fails if the queue was deleted.
@@ -346,7 +354,7 @@ impl Broker {
         let shards = stream.shards.iter();
         let here = shards.filter(|shard| shard.partition == partition.0);
         for shard in here {
-            self.configure_shard(&stream, shard).await?;
+            self.streams().configure_shard(&stream, shard).await?;
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 use super::read_local::{
     OBJECT_READ_TIMEOUT, ShardRead, decode, first_position_since, read_local, record_at,
 };
-use crate::broker::Broker;
+use crate::broker::Streams;
 use crate::model::{Stream, log_id};
 use crate::state::streams::read_budgets::ReadBudgets;
 
@@ -42,7 +42,7 @@ pub struct ShardEnds {
     pub newest_at: Option<Timestamp>,
 }
 
-impl Broker {
+impl Streams {
     /// Reads from position `from`, up to `records_max` records and `bytes_max` bytes, but at least one record.
     #[boxed]
     pub async fn read_shard(

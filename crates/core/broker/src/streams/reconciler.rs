@@ -28,10 +28,10 @@ pub async fn run_stream_reconciler(broker: Broker, on_demand_window: Duration) {
     // The metadata quota was checked when the resharding was requested, and must not keep it from finishing.
     let finisher = broker.with_quota_mode(QuotaMode::Exempt);
     let router = broker.router.clone();
-    let (mut feed, mut delay) = (broker.catalog_change_feed(), SCAN_INTERVAL);
+    let (mut feed, mut delay) = (broker.catalog().change_feed(), SCAN_INTERVAL);
     let mut autoscaler = Autoscaler::new(on_demand_window);
     loop {
-        let next_measurement_in = if broker.is_leader_of(PartitionId::CATALOG) {
+        let next_measurement_in = if broker.queues().is_leader_of(PartitionId::CATALOG) {
             autoscaler.next_measurement_in()
         } else {
             SCAN_INTERVAL
@@ -41,7 +41,7 @@ pub async fn run_stream_reconciler(broker: Broker, on_demand_window: Duration) {
         if changes == CatalogChanges::All {
             delay = SCAN_INTERVAL;
         }
-        if broker.is_leader_of(PartitionId::CATALOG) {
+        if broker.queues().is_leader_of(PartitionId::CATALOG) {
             for row in streams_with_pending_work(&router, &changes) {
                 if let Err(error) = reconcile_stream(&finisher, row).await {
                     tracing::warn!(%error, "a step of a stream update failed; will retry");
@@ -50,7 +50,7 @@ pub async fn run_stream_reconciler(broker: Broker, on_demand_window: Duration) {
             }
             for row in autoscaler.evaluate(&broker, &changes).await {
                 // A conflict is ignored: the row has changed, and is checked again in the next iteration.
-                if let Err(error) = broker.change_stream(row).await {
+                if let Err(error) = broker.streams().change(row).await {
                     tracing::warn!(%error, "failed to scale an on-demand stream; will retry");
                 }
             }
@@ -91,7 +91,7 @@ fn has_expired(retention_hours: u32, shard: &ShardRow, now_ms: u64) -> bool {
 async fn reconcile_stream(broker: &Broker, mut row: StreamRow) -> Result<(), RouteError> {
     if row.status() == StreamStatus::Deleting || is_expired_change_feed(&row) {
         // A rejection means that another node has already dropped the stream.
-        return broker.drop_stream(row.stream).await.map(|_| ());
+        return broker.streams().drop_stream(row.stream).await.map(|_| ());
     }
     let now_ms = broker.router.catalog().group().now().as_millis();
     let retention_hours = row.retention_hours;
@@ -99,12 +99,15 @@ async fn reconcile_stream(broker: &Broker, mut row: StreamRow) -> Result<(), Rou
         .retain(|shard| !has_expired(retention_hours, shard, now_ms));
     if set_queue_start_positions(broker, &mut row, now_ms).await? {
         // The next iteration configures the shards from the stored row.
-        return broker.change_stream(row).await.map(|_| ());
+        return broker.streams().change(row).await.map(|_| ());
     }
     apply_queue_changes(broker, &mut row).await?;
     match row.status() {
         StreamStatus::Creating => {
-            let shards = row.shards.iter().map(|s| broker.configure_shard(&row, s));
+            let shards = row
+                .shards
+                .iter()
+                .map(|s| broker.streams().configure_shard(&row, s));
             try_join_all(shards).await?;
             row.set_status(StreamStatus::Active);
         }
@@ -113,7 +116,7 @@ async fn reconcile_stream(broker: &Broker, mut row: StreamRow) -> Result<(), Rou
     }
     row.consumers.iter_mut().for_each(|c| c.active = true);
     // A conflict is ignored: the row has changed, and is checked again in the next iteration.
-    broker.change_stream(row).await.map(|_| ())
+    broker.streams().change(row).await.map(|_| ())
 }
 
 fn has_pending_change(queue: &StreamQueueRow) -> bool {
@@ -160,12 +163,12 @@ async fn start_positions(
     let shards = row.shards.iter().filter(|shard| !shard.pending);
     let ends = shards.map(|shard| async move {
         let at = from.map(Timestamp::from_millis);
-        let ends = match broker.shard_ends(shard, at).await {
+        let ends = match broker.streams().shard_ends(shard, at).await {
             // Start at the whole minute instead, which the time index resolves without the object store and which skips
             // no record. Waiting for the store would delay the changes of all streams.
             Err(RouteError::TierUnreadable(_)) => {
                 let minute = from.map(|ms| Timestamp::from_millis(ms - ms % 60_000));
-                broker.shard_ends(shard, minute).await?
+                broker.streams().shard_ends(shard, minute).await?
             }
             ends => ends?,
         };
@@ -185,7 +188,7 @@ async fn apply_queue_changes(broker: &Broker, row: &mut StreamRow) -> Result<(),
         return Ok(());
     }
     let shards = row.shards.iter();
-    try_join_all(shards.map(|shard| broker.configure_shard(row, shard))).await?;
+    try_join_all(shards.map(|shard| broker.streams().configure_shard(row, shard))).await?;
     row.queues
         .retain(|queue| queue.status() != StreamStatus::Deleting);
     let numbers: BTreeSet<u32> = row.shards.iter().map(|shard| shard.number).collect();
@@ -204,13 +207,16 @@ async fn advance_resharding(broker: &Broker, mut row: StreamRow) -> Result<Strea
     let closed = indexes.map(|index| {
         let row = &row;
         async move {
-            let end = broker.configure_shard(row, &row.shards[index]).await?;
+            let end = broker
+                .streams()
+                .configure_shard(row, &row.shards[index])
+                .await?;
             Ok::<_, RouteError>((index, end))
         }
     });
     let ends = try_join_all(closed).await?;
     let children = row.shards.iter().filter(|shard| shard.pending);
-    try_join_all(children.map(|child| broker.configure_shard(&row, child))).await?;
+    try_join_all(children.map(|child| broker.streams().configure_shard(&row, child))).await?;
     for (index, end) in ends {
         row.shards[index].end = end;
     }

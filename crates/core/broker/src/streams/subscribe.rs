@@ -10,13 +10,13 @@ use levada_types::{NodeId, boxed};
 use prost::Message as _;
 use tokio::sync::watch;
 
-use crate::broker::Broker;
+use crate::broker::Streams;
 use crate::state::streams::subscriptions::{SubscribeError, SubscriptionKey, Subscriptions};
 
 /// Timeout of a query for a member's subscription.
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
-impl Broker {
+impl Streams {
     /// Starts a subscription, replacing the consumer's previous one on any node. The receiver's `changed` fails when a
     /// later subscription replaces this one.
     #[boxed]

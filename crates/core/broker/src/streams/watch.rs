@@ -12,7 +12,7 @@ use levada_types::{PartitionId, boxed};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
-use crate::broker::Broker;
+use crate::broker::{Broker, Streams};
 use crate::model::{is_open, log_id};
 use crate::state::streams::watches::{ShardEnd, StreamView};
 
@@ -42,20 +42,20 @@ impl StreamWatch {
     }
 }
 
-impl Broker {
+impl Streams {
     /// Subscribes to the stream with this ID.
-    pub fn watch_stream(&self, id: u64) -> StreamWatch {
+    pub fn watch(&self, id: u64) -> StreamWatch {
         let mut watches = self.state.streams.watches.lock();
         if let Some(sender) = watches.get(&id) {
             return StreamWatch(sender.subscribe());
         }
         let (sender, receiver) = watch::channel(self.stream_view(id));
         watches.insert(id, sender.clone());
-        let broker = self.clone();
+        let broker = Broker::clone(self);
         self.router.spawn(async move {
             loop {
                 tokio::select! {
-                    never = broker.track_stream(id, &sender) => match never {},
+                    never = broker.streams().track_stream(id, &sender) => match never {},
                     () = sender.closed() => {}
                 }
                 let mut watches = broker.state.streams.watches.lock();
@@ -69,7 +69,7 @@ impl Broker {
     }
 
     fn stream_view(&self, id: u64) -> StreamView {
-        let stream = self.stream_by_id(id);
+        let stream = self.get(id);
         let shards = stream.iter().flat_map(|stream| &stream.row.shards);
         let ends = shards.map(|shard| {
             let mut end = self.local_shard_end(shard).unwrap_or_default();
@@ -95,7 +95,7 @@ impl Broker {
 
     async fn track_stream(&self, id: u64, sender: &watch::Sender<StreamView>) -> Infallible {
         let key = RowKey::Id(id);
-        let mut row = self.watch_row(key.clone());
+        let mut row = self.catalog().watch_row(key.clone());
         loop {
             let stream = sender.borrow().stream.clone();
             let version = stream.as_ref().map(|stream| stream.row.version);
@@ -106,7 +106,7 @@ impl Broker {
                 .map(|(index, shard)| self.track_shard(shard, index, sender))
                 .collect();
             let replaced = async {
-                while self.row_version(&key) == version {
+                while self.catalog().row_version(&key) == version {
                     row.changed().await;
                 }
             };

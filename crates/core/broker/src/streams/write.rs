@@ -10,7 +10,7 @@ use levada_router::{REQUEST_TIMEOUT, RouteError, compression};
 use levada_types::{PartitionId, SpanContext, boxed};
 use tokio::time::Instant;
 
-use crate::broker::Broker;
+use crate::broker::Streams;
 use crate::model::Stream;
 
 /// A record to write.
@@ -49,7 +49,7 @@ pub enum RecordOutcome {
     Failed,
 }
 
-impl Broker {
+impl Streams {
     /// Writes records to a stream. Returns a result for each, in order. Records of one shard keep their order.
     ///
     /// # Errors
@@ -152,7 +152,7 @@ impl Broker {
         let mut changes = self.router.catalog_changes();
         loop {
             changes.mark_unchanged();
-            let now = self.stream_by_id(stream.row.stream);
+            let now = self.get(stream.row.stream);
             let now = now.ok_or(RouteError::NoSuchStream)?;
             if now.row.version > stream.row.version {
                 return Ok(now);

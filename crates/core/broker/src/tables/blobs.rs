@@ -18,7 +18,7 @@ use levada_engine::proto::{
 use levada_router::{CatalogResult, RouteError, method};
 use levada_types::{AccountId, PartitionId, ResourceId, boxed};
 
-use crate::broker::Broker;
+use crate::broker::Blobs;
 use crate::model::Table;
 
 /// Maximum size of a blob chunk, which equals the size limit of a proposal.
@@ -75,19 +75,20 @@ impl BlobStore {
     }
 }
 
-impl Broker {
+impl Blobs {
     /// The store with this name, according to the local catalog.
-    pub fn blob_store(&self, name: &str) -> Option<BlobStore> {
-        self.find_local_table(
-            AccountId::DEFAULT,
-            &BLOB_STORE_REGION.parse().ok()?,
-            &format!(":{name}"),
-        )
-        .map(BlobStore)
+    pub fn find_store(&self, name: &str) -> Option<BlobStore> {
+        self.tables()
+            .find_local(
+                AccountId::DEFAULT,
+                &BLOB_STORE_REGION.parse().ok()?,
+                &format!(":{name}"),
+            )
+            .map(BlobStore)
     }
 
     /// The stores whose name starts with `prefix`, in order of creation, according to the local catalog.
-    pub fn blob_stores(&self, prefix: &str) -> Vec<BlobStore> {
+    pub fn list_stores(&self, prefix: &str) -> Vec<BlobStore> {
         let prefix = format!(":{prefix}");
         let account = AccountId::DEFAULT.to_string();
         self.router.catalog().read(|catalog| {
@@ -99,7 +100,7 @@ impl Broker {
     }
 
     /// The store with this ID, according to the local catalog.
-    pub fn blob_store_with_id(&self, id: u64) -> Option<BlobStore> {
+    pub fn get_store(&self, id: u64) -> Option<BlobStore> {
         self.router.catalog().read(|catalog| {
             BlobStore::from_row(catalog.table(id).filter(|row| !row.blob_owner.is_empty())?)
         })
@@ -107,7 +108,7 @@ impl Broker {
 
     /// Creates a store, unless the name is taken. The name must not contain a slash.
     #[boxed]
-    pub async fn create_blob_store(
+    pub async fn create_store(
         &self,
         name: &str,
         owner: AccountId,
@@ -121,12 +122,12 @@ impl Broker {
             tags: attributes,
             ..TableRow::default()
         };
-        Ok(self.create_table(row).await?.map(BlobStore))
+        Ok(self.tables().create(row).await?.map(BlobStore))
     }
 
     /// Replaces a blob store's attributes, unless its catalog row has changed since `store` was read.
     #[boxed]
-    pub async fn update_blob_store(
+    pub async fn update_store(
         &self,
         store: &BlobStore,
         attributes: BTreeMap<String, String>,
@@ -135,21 +136,21 @@ impl Broker {
             tags: attributes,
             ..store.0.row.clone()
         };
-        Ok(self.change_table(row).await?.map(BlobStore))
+        Ok(self.tables().change(row).await?.map(BlobStore))
     }
 
     /// Deletes a store with its blobs, even if its attributes have changed.
     #[boxed]
-    pub async fn delete_blob_store(&self, store: &BlobStore) -> CatalogResult<()> {
+    pub async fn delete_store(&self, store: &BlobStore) -> CatalogResult<()> {
         let mut table = Table::clone(&store.0);
         table.row.version = 0;
-        self.drop_table(&table).await
+        self.tables().drop_table(&table).await
     }
 
     /// Applies all writes in order if all conditions hold, and the metadata of the partition's blobs is below
     /// `metadata_bytes_max`. A deleted store results in [`RouteError::NoSuchTable`].
     #[boxed]
-    pub async fn write_blobs(
+    pub async fn write(
         &self,
         store: &BlobStore,
         conditions: Vec<BlobCondition>,
@@ -174,12 +175,13 @@ impl Broker {
             match outcome.kind {
                 Some(outcome::Kind::WriteBlobs(outcome)) => return Ok(outcome),
                 Some(outcome::Kind::Misconfigured(missing)) => {
-                    self.reconfigure_table(
-                        slice::from_ref(&store.0),
-                        missing.queue,
-                        missing.dropped,
-                    )
-                    .await?;
+                    self.tables()
+                        .reconfigure_table(
+                            slice::from_ref(&store.0),
+                            missing.queue,
+                            missing.dropped,
+                        )
+                        .await?;
                 }
                 _ => break,
             }
@@ -206,7 +208,7 @@ impl Broker {
 
     /// A page of blobs that reflects every acknowledged write. The request's `table` is ignored.
     #[boxed]
-    pub async fn list_blobs(
+    pub async fn list(
         &self,
         store: &BlobStore,
         mut request: ListBlobs,
@@ -220,19 +222,16 @@ impl Broker {
             let Some(missing) = page.unavailable else {
                 return Ok(page);
             };
-            self.reconfigure_table(slice::from_ref(&store.0), missing.table, missing.dropped)
+            self.tables()
+                .reconfigure_table(slice::from_ref(&store.0), missing.table, missing.dropped)
                 .await?;
         }
         Err(RouteError::Unavailable)
     }
 
-    /// Like [`Self::list_blobs`], from the local replica. Returns `None` unless this node is the leader. The page may
+    /// Like [`Self::list`], from the local replica. Returns `None` unless this node is the leader. The page may
     /// be stale.
-    pub fn list_blobs_if_leader(
-        &self,
-        store: &BlobStore,
-        mut request: ListBlobs,
-    ) -> Option<BlobPage> {
+    pub fn list_if_leader(&self, store: &BlobStore, mut request: ListBlobs) -> Option<BlobPage> {
         request.table = store.id();
         let group = self.router.leader_group_by_watch(store.partition())?;
         Some(group.read(|partition| partition.list_blobs(&request)))
@@ -240,19 +239,19 @@ impl Broker {
 
     /// The blob with this key.
     #[boxed]
-    pub async fn blob(&self, store: &BlobStore, key: &str) -> Result<Option<Blob>, RouteError> {
+    pub async fn get(&self, store: &BlobStore, key: &str) -> Result<Option<Blob>, RouteError> {
         let request = ListBlobs {
             prefix: key.to_owned(),
             count_max: 1,
             ..ListBlobs::default()
         };
-        let mut page = self.list_blobs(store, request).await?;
+        let mut page = self.list(store, request).await?;
         Ok(page.blobs.pop().filter(|blob| blob.key == key))
     }
 
     /// The data of a chunk; None if its blob was deleted, or if no replica can read it.
     #[boxed]
-    pub async fn read_blob_chunk(
+    pub async fn read_chunk(
         &self,
         store: &BlobStore,
         chunk: BlobChunk,

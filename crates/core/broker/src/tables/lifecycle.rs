@@ -11,13 +11,13 @@ use levada_router::{CatalogResult, RouteError, unexpected_outcome};
 use levada_types::{AccountId, Region, boxed};
 
 use super::read;
-use crate::broker::Broker;
+use crate::broker::Tables;
 use crate::model::{Table, is_internal};
 
-impl Broker {
+impl Tables {
     /// Finds a user table by name. On a miss, it catches up with the catalog's leader and tries again.
     #[boxed]
-    pub async fn find_table(
+    pub async fn find(
         &self,
         account: AccountId,
         region: &Region,
@@ -29,7 +29,7 @@ impl Broker {
         self.find_any_table(account, region, name).await
     }
 
-    /// Like [`Self::find_table`], including internal tables.
+    /// Like [`Self::find`], including internal tables.
     pub(crate) async fn find_any_table(
         &self,
         account: AccountId,
@@ -37,12 +37,12 @@ impl Broker {
         name: &str,
     ) -> Result<Option<Arc<Table>>, RouteError> {
         self.router
-            .find_in_catalog(|| self.find_local_table(account, region, name))
+            .find_in_catalog(|| self.find_local(account, region, name))
             .await
     }
 
     /// Looks a table up in the local catalog, which may lag.
-    pub fn find_local_table(
+    pub fn find_local(
         &self,
         account: AccountId,
         region: &Region,
@@ -57,14 +57,14 @@ impl Broker {
     }
 
     /// The user table with this ID, according to the local catalog.
-    pub fn table_with_id(&self, id: u64) -> Option<Table> {
+    pub fn get(&self, id: u64) -> Option<Table> {
         let row = self.router.catalog().read(|c| c.table(id).cloned())?;
         Table::from_row(row).filter(|table| !is_internal(&table.row.name))
     }
 
     /// Lists up to `max` tables of an account and region whose names follow `after`, ordered by name. Internal tables
     /// are omitted.
-    pub fn tables(
+    pub fn list(
         &self,
         account: AccountId,
         region: &Region,
@@ -80,7 +80,7 @@ impl Broker {
     }
 
     /// The regions in which an account has tables.
-    pub fn table_regions(&self, account: AccountId) -> Vec<Region> {
+    pub fn regions(&self, account: AccountId) -> Vec<Region> {
         let account = account.to_string();
         self.router.catalog().read(|catalog| {
             let rows = catalog
@@ -92,7 +92,7 @@ impl Broker {
     }
 
     /// Whether an account has at least `count` user tables in a region.
-    pub fn has_at_least_tables(&self, account: AccountId, region: &Region, count: usize) -> bool {
+    pub fn has_at_least(&self, account: AccountId, region: &Region, count: usize) -> bool {
         self.router.catalog().read(|catalog| {
             let rows =
                 catalog.tables_after(&account.to_string(), region.as_str(), None, usize::MAX);
@@ -103,7 +103,7 @@ impl Broker {
 
     /// Creates a table, which can be used as soon as this method returns.
     #[boxed]
-    pub async fn create_table(&self, mut row: TableRow) -> CatalogResult<Arc<Table>> {
+    pub async fn create(&self, mut row: TableRow) -> CatalogResult<Arc<Table>> {
         row.partition = self
             .router
             .place_shards(1)
@@ -115,7 +115,7 @@ impl Broker {
 
     /// Replaces a table's row if the stored version still equals `row.version`.
     #[boxed]
-    pub async fn change_table(&self, row: TableRow) -> CatalogResult<Arc<Table>> {
+    pub async fn change(&self, row: TableRow) -> CatalogResult<Arc<Table>> {
         let version = row.version;
         self.set_table(row, version).await
     }
@@ -178,7 +178,7 @@ impl Broker {
 
     /// The number of items in a table and their total size.
     #[boxed]
-    pub async fn table_size(&self, table: &Table) -> Result<TableSizeReply, RouteError> {
+    pub async fn size(&self, table: &Table) -> Result<TableSizeReply, RouteError> {
         read::size(self, table).await
     }
 }

@@ -13,13 +13,13 @@ use levada_rpc::RemoteError;
 use levada_types::{ResourceId, boxed};
 use prost::Message as _;
 
-use crate::broker::Broker;
+use crate::broker::{Broker, Tables};
 use crate::model::Table;
 
 /// Maximum number of attempts at a read. Each may configure one more table that the partition lacks.
 const READ_ATTEMPTS_MAX: usize = 8;
 
-impl Broker {
+impl Tables {
     /// Reads items from tables of one partition, as a consistent snapshot.
     #[boxed]
     pub async fn read_items(
@@ -45,7 +45,7 @@ impl Broker {
 
     /// A page of a table's items.
     #[boxed]
-    pub async fn query_table(
+    pub async fn query(
         &self,
         table: &Arc<Table>,
         query: &QueryTable,
@@ -66,9 +66,9 @@ impl Broker {
         Err(RouteError::Unavailable)
     }
 
-    /// Like [`Self::query_table`], from the local replica. Returns `None` unless this node is the leader and has the table.
+    /// Like [`Self::query`], from the local replica. Returns `None` unless this node is the leader and has the table.
     /// The page may be stale.
-    pub fn query_table_if_leader(&self, table: &Table, query: &QueryTable) -> Option<TablePage> {
+    pub fn query_if_leader(&self, table: &Table, query: &QueryTable) -> Option<TablePage> {
         let group = self.router.leader_group_by_watch(table.partition())?;
         let page = group.read(|partition| partition.query_table(query));
         page.unavailable.is_none().then_some(page)

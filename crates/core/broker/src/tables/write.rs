@@ -7,13 +7,13 @@ use levada_engine::proto::{WriteItems, WriteItemsOutcome, command, item_write, o
 use levada_router::RouteError;
 use levada_types::boxed;
 
-use crate::broker::Broker;
+use crate::broker::Tables;
 use crate::model::Table;
 
 /// Maximum number of attempts at a write. Each may configure one more table that the partition lacks.
 const WRITE_ATTEMPTS_MAX: usize = 8;
 
-impl Broker {
+impl Tables {
     /// Applies all writes or none. `tables` must contain every table that they name, all in one partition.
     #[boxed]
     pub async fn write_items(

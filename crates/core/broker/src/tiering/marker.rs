@@ -18,7 +18,9 @@ const MARKER_CONTENT: &[u8] =
 
 /// The key of the cluster's marker object, if it has one.
 pub(super) fn key(broker: &Broker) -> Option<String> {
-    let (key, _) = broker.value(MARKER_KIND, &format!("{:016x}", broker.cluster()))?;
+    let (key, _) = broker
+        .catalog()
+        .value(MARKER_KIND, &format!("{:016x}", broker.cluster()))?;
     Some(String::from_utf8_lossy(&key).into_owned())
 }
 
@@ -47,7 +49,7 @@ pub(super) async fn create_marker(
         .catch_up_catalog()
         .await
         .map_err(|error| unrecorded(&error.to_string()))?;
-    if broker.value(MARKER_KIND, cluster).is_some() {
+    if broker.catalog().value(MARKER_KIND, cluster).is_some() {
         return Ok(());
     }
     check_existing_objects(broker, store, &key).await?;
@@ -60,12 +62,13 @@ pub(super) async fn create_marker(
         value: Some(key.clone().into()),
         if_version: Some(0),
     };
-    match broker.set_values(vec![value]).await {
+    match broker.catalog().set_values(vec![value]).await {
         Ok(Ok(()) | Err(CatalogError::Changed)) => {}
         Ok(Err(_)) => return Err(unrecorded("the catalog is full")),
         Err(error) => return Err(unrecorded(&error.to_string())),
     }
     if broker
+        .catalog()
         .value(MARKER_KIND, cluster)
         .is_some_and(|(winner, _)| winner != key)
     {

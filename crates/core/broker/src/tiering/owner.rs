@@ -214,7 +214,11 @@ impl<'a> Owner<'a> {
 
     /// Whether a running owner has rejected a takeover. The cluster then never requests one again.
     fn is_known_copy(&self) -> bool {
-        (self.broker.value(MARKER_KIND, &self.copy_flag_name())).is_some()
+        (self
+            .broker
+            .catalog()
+            .value(MARKER_KIND, &self.copy_flag_name()))
+        .is_some()
     }
 
     async fn set_known_copy(&self, is_copy: bool) -> Result<(), String> {
@@ -224,7 +228,7 @@ impl<'a> Owner<'a> {
             value: is_copy.then(|| Bytes::from_static(b"true")),
             if_version: None,
         };
-        let cause = match self.broker.set_values(vec![write]).await {
+        let cause = match self.broker.catalog().set_values(vec![write]).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(_)) => "the catalog is full".to_owned(),
             Err(error) => error.to_string(),

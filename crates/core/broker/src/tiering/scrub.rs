@@ -68,7 +68,7 @@ pub async fn scrub_tiered(broker: Broker, maintenance: Maintenance, schedule: Sc
         return;
     }
     maintenance.enable_tiered_scrub();
-    broker.wait_cluster_created().await;
+    broker.catalog().wait_cluster_created().await;
     let catalog = broker.router.catalog().group();
     loop {
         let leader = catalog.leader();
@@ -89,7 +89,7 @@ async fn scrub_as_leader(broker: &Broker, maintenance: &Maintenance, schedule: S
         name: format!("{:016x}/scrub", broker.cluster()),
         shard_end: None,
     };
-    let stored = broker.value(marker::MARKER_KIND, &objects.name);
+    let stored = broker.catalog().value(marker::MARKER_KIND, &objects.name);
     maintenance
         .scrub_tiered(schedule, objects, stored.map(|(value, _)| value))
         .await;
@@ -234,7 +234,7 @@ impl ScrubTarget for TieredTarget<'_> {
             value: Some(progress),
             if_version: None,
         };
-        let cause = match self.broker.set_values(vec![value]).await {
+        let cause = match self.broker.catalog().set_values(vec![value]).await {
             Ok(Ok(())) => return Ok(()),
             Ok(Err(_)) => "the catalog is full".to_owned(),
             Err(error) => error.to_string(),

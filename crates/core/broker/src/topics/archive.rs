@@ -12,7 +12,7 @@ use levada_router::RouteError;
 use levada_types::{ResourceId, Timestamp, boxed};
 use tokio::sync::watch;
 
-use crate::broker::Broker;
+use crate::broker::Topics;
 use crate::model::Topic;
 use crate::streams::{ShardEnds, ShardRead};
 
@@ -24,7 +24,7 @@ pub struct ReplayWatch {
 }
 
 impl ReplayWatch {
-    /// Marks all changes up to now as seen. Call this method before [`Broker::unfinished_replays`].
+    /// Marks all changes up to now as seen. Call this method before [`crate::Topics::unfinished_replays`].
     pub fn mark_seen(&mut self) {
         self.catalog.mark_unchanged();
         self.leadership.mark_unchanged();
@@ -40,7 +40,7 @@ impl ReplayWatch {
     }
 }
 
-impl Broker {
+impl Topics {
     /// Reads a topic's archive from position `from`, up to `messages_max` messages and `bytes_max` bytes, but at least
     /// one message. Only the first encoding of each message is returned.
     #[boxed]
@@ -52,7 +52,10 @@ impl Broker {
         bytes_max: usize,
     ) -> Result<ShardRead, RouteError> {
         let log = as_shard(topic)?;
-        let mut read = self.read_shard(&log, from, messages_max, bytes_max).await?;
+        let mut read = self
+            .streams()
+            .read_shard(&log, from, messages_max, bytes_max)
+            .await?;
         // Skip the other encodings of a message, which are stored only until they are delivered.
         read.records.retain(|record| record.variant == 0);
         Ok(read)
@@ -66,7 +69,7 @@ impl Broker {
         topic: &Topic,
         at: Option<Timestamp>,
     ) -> Result<ShardEnds, RouteError> {
-        self.shard_ends(&as_shard(topic)?, at).await
+        self.streams().shard_ends(&as_shard(topic)?, at).await
     }
 
     /// Whether this node leads the partition of a topic's archive, and therefore runs its replays.
@@ -119,7 +122,7 @@ impl Broker {
         topic_config_of(&topic.row).retention_ms > 0
     }
 
-    /// Watches for changes in the result of [`Broker::unfinished_replays`].
+    /// Watches for changes in the result of [`crate::Topics::unfinished_replays`].
     pub fn watch_replays(&self) -> ReplayWatch {
         ReplayWatch {
             catalog: self.router.catalog_changes(),
@@ -136,7 +139,7 @@ impl Broker {
             confirmed.cloned().collect()
         });
         let is_due = |row: &Arc<Row>| {
-            let Some(topic) = self.topic(row.topic) else {
+            let Some(topic) = self.get(row.topic) else {
                 return false;
             };
             let Some(group) = self
@@ -153,7 +156,7 @@ impl Broker {
     }
 
     /// Proposes a `Replay` command, which starts a replay, delivers matching messages, or drops the replay. The
-    /// command's `topic` is overwritten; its destinations come from [`Broker::find_replay_destination`].
+    /// command's `topic` is overwritten; its destinations come from [`crate::Topics::find_replay_destination`].
     #[boxed]
     pub async fn replay(&self, topic: &Topic, step: Replay) -> Result<ReplayOutcome, RouteError> {
         let partition = *topic.partitions().first().ok_or(RouteError::Unavailable)?;

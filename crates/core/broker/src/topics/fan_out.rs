@@ -9,7 +9,7 @@ use levada_router::RouteError;
 use levada_types::{PartitionId, ResourceId, boxed};
 
 use super::publish::{Outgoing, PublishError};
-use crate::broker::Broker;
+use crate::broker::Topics;
 use crate::model::Topic;
 use crate::state::topics::subscribers::Subscribers;
 
@@ -49,7 +49,7 @@ pub struct FanOutPage {
     through: u64,
 }
 
-impl Broker {
+impl Topics {
     /// The number of a topic's subscriptions that get every message.
     pub fn unfiltered_subscription_count(&self, topic: u64) -> usize {
         self.router
@@ -90,7 +90,7 @@ impl Broker {
             .router
             .local_groups()
             .iter()
-            .filter(|group| self.is_leader_of(group.id()))
+            .filter(|group| self.queues().is_leader_of(group.id()))
         {
             group.read(|state| {
                 pending.extend(
@@ -153,7 +153,7 @@ impl Broker {
     ) -> Result<FanOutPage, RouteError> {
         self.router.catch_up_catalog().await?;
         let FanOut { after, last, .. } = pending.progress;
-        let topic = self.topic(pending.topic).ok_or(RouteError::NoSuchTopic)?;
+        let topic = self.get(pending.topic).ok_or(RouteError::NoSuchTopic)?;
         let (mut rows, mut bytes, mut through) = (Vec::<Arc<Row>>::new(), 0, last);
         let next = self.subscriptions_of_topic(pending.topic, after, max.max(1) + 1);
         for row in next.into_iter().take_while(|row| row.number <= last) {

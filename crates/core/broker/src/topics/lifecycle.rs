@@ -14,7 +14,7 @@ use levada_engine::{Catalog, topic_config_of};
 use levada_router::{CatalogResult, RouteError, unexpected_outcome};
 use levada_types::{PartitionId, boxed};
 
-use crate::broker::Broker;
+use crate::broker::Topics;
 use crate::model::Topic;
 
 /// The result of creating or updating a subscription.
@@ -26,10 +26,10 @@ pub struct Subscribed {
     pub existed: bool,
 }
 
-impl Broker {
+impl Topics {
     /// Creates a topic. The caller sets the row's names, attributes and tags.
     #[boxed]
-    pub async fn create_topic(&self, mut row: TopicRow) -> CatalogResult<Arc<Topic>> {
+    pub async fn create(&self, mut row: TopicRow) -> CatalogResult<Arc<Topic>> {
         let fifo = row.name.ends_with(".fifo");
         row.partitions = self.router.place_queue(&row.name, fifo);
         let topic = match self.write_topic(row, 0).await? {
@@ -73,7 +73,7 @@ impl Broker {
     /// Deletes a topic regardless of its version. Up to 1,000 subscriptions are deleted with it, and the reconciler
     /// deletes the rest.
     #[boxed]
-    pub async fn delete_topic(&self, topic: &Topic) -> CatalogResult<()> {
+    pub async fn delete(&self, topic: &Topic) -> CatalogResult<()> {
         let dropped = self.drop_topic(topic.row.topic).await?;
         if dropped.is_ok() {
             // Drop the topic from its partitions immediately, so that a node with a stale catalog can no longer

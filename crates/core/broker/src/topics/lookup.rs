@@ -7,26 +7,26 @@ use levada_engine::{Subscription as Row, SubscriptionCounts};
 use levada_router::RouteError;
 use levada_types::{AccountId, Region, boxed};
 
-use crate::broker::Broker;
+use crate::broker::Topics;
 use crate::model::Topic;
 use crate::state::topics::subscribers::Subscribers;
 
-impl Broker {
+impl Topics {
     /// Finds a topic by name. On a miss, it catches up with the catalog's leader and tries again.
     #[boxed]
-    pub async fn find_topic(
+    pub async fn find(
         &self,
         account: AccountId,
         region: &Region,
         name: &str,
     ) -> Result<Option<Arc<Topic>>, RouteError> {
         self.router
-            .find_in_catalog(|| self.find_local_topic(account, region, name))
+            .find_in_catalog(|| self.find_local(account, region, name))
             .await
     }
 
     /// Finds a topic by name in the local catalog.
-    pub fn find_local_topic(
+    pub fn find_local(
         &self,
         account: AccountId,
         region: &Region,
@@ -42,14 +42,14 @@ impl Broker {
     }
 
     /// Finds a topic by ID in the local catalog.
-    pub fn topic(&self, topic: u64) -> Option<Arc<Topic>> {
+    pub fn get(&self, topic: u64) -> Option<Arc<Topic>> {
         let catalog = self.router.catalog();
         let row = catalog.read(|catalog| catalog.topic(topic).cloned())?;
         Topic::from_row(row).map(Arc::new)
     }
 
     /// Lists up to `max` topics of an account and region whose names follow `after`, ordered by name.
-    pub fn topics(
+    pub fn list(
         &self,
         account: AccountId,
         region: &Region,

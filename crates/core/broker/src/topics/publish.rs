@@ -16,7 +16,7 @@ use levada_types::{PartitionId, SpanContext, boxed};
 use thiserror::Error;
 use tokio::time::Instant;
 
-use crate::broker::Broker;
+use crate::broker::Topics;
 use crate::model::{Queue, Topic};
 
 /// Maximum number of attempts at a publish. The partition is reconfigured between attempts.
@@ -67,7 +67,7 @@ pub struct Destination {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum PublishError {
     /// The topic has changed, and this node now has the newer version. The caller must choose the destinations again
-    /// from [`Broker::subscribers`], and retry with the same message IDs.
+    /// from [`crate::Topics::subscribers`], and retry with the same message IDs.
     #[error("the topic was modified during the publish request")]
     Stale,
     /// Too many published messages await delivery to their queues.
@@ -83,7 +83,7 @@ pub enum PublishError {
     Route(#[from] RouteError),
 }
 
-impl Broker {
+impl Topics {
     /// Publishes messages to a topic. `topic` must be the version that their destinations were chosen
     /// from. Returns a result for each message, in order.
     ///
@@ -147,7 +147,7 @@ impl Broker {
     ) -> Result<Vec<Published>, PublishError> {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         while Instant::now() < deadline {
-            let latest = self.topic(topic).ok_or(RouteError::NoSuchTopic)?;
+            let latest = self.get(topic).ok_or(RouteError::NoSuchTopic)?;
             match self.publish_atomically(&latest, partition, chunk, 0).await {
                 Err(PublishError::Stale) => {}
                 Err(PublishError::Full) => tokio::time::sleep(CHUNK_RETRY_DELAY).await,

@@ -37,7 +37,7 @@ async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
     let local_catalog = broker.router.catalog();
     let next = || local_catalog.read(|catalog| catalog.topics_being_dropped().next());
     while let Some(topic) = next() {
-        match broker.drop_topic(topic).await? {
+        match broker.topics().drop_topic(topic).await? {
             // `NoSuchTopic` means that another node has completed the deletion.
             Ok(()) | Err(CatalogError::NoSuchTopic) => {}
             Err(error) => {
@@ -60,7 +60,7 @@ async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
     });
     for (topic, number, version) in old {
         // A rejection means that the subscription has since been confirmed or deleted.
-        let _ = broker.unsubscribe(topic, number, version).await?;
+        let _ = broker.topics().unsubscribe(topic, number, version).await?;
     }
     Ok(())
 }

@@ -53,7 +53,7 @@ async fn start(dir: &tempfile::TempDir) -> (Node, Arc<LogStore>, Arc<BlockStore>
 }
 
 async fn create_queue(broker: &Broker) -> Arc<Queue> {
-    let created = broker.create_queue(CreateQueue {
+    let created = broker.queues().create(CreateQueue {
         account: AccountId::DEFAULT.to_string(),
         region: Region::us_east_1().to_string(),
         name: "backlog".into(),
@@ -72,7 +72,11 @@ async fn send(broker: &Broker, queue: &Arc<Queue>, n: u8) {
         payload: payload(n),
         ..NewMessage::default()
     };
-    broker.send(queue, vec![message]).await.expect("sent");
+    broker
+        .queues()
+        .send(queue, vec![message])
+        .await
+        .expect("sent");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -107,7 +111,11 @@ async fn receives_prefetch_one_block_ahead() {
             attempt: None,
             wait_ms: 20_000,
         };
-        let received = broker.receive(&queue, options).await.expect("a response");
+        let received = broker
+            .queues()
+            .receive(&queue, options)
+            .await
+            .expect("a response");
         assert!(received.messages[0].record.payload == payload(n));
         reads.push(blocks.stats().misses.load(Relaxed));
     }

@@ -13,17 +13,30 @@ async fn shared_store_supports_conditional_writes_listing_and_deletion() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let node = start_node(NodeOptions::single_node(dir.path(), 2)).await;
     let broker = node.broker();
-    let get = async |kind: &str, name: &str| broker.get_shared(kind, name).await.expect("a leader");
+    let get = async |kind: &str, name: &str| {
+        broker
+            .shared_store()
+            .get(kind, name)
+            .await
+            .expect("a leader")
+    };
     let put = async |kind: &str, name: &str, value: &'static str, precondition: Precondition| {
         let value = Bytes::from_static(value.as_bytes());
-        let put = broker.put_shared(kind, name, value, &precondition).await;
+        let put = broker
+            .shared_store()
+            .put(kind, name, value, &precondition)
+            .await;
         put.expect("a leader")
     };
     // Reads and deletes succeed before the table exists.
     assert_eq!(get("k", "a").await, None);
-    assert_eq!(broker.list_shared("k", None, 9).await, Ok(Vec::new()));
+    assert_eq!(
+        broker.shared_store().list("k", None, 9).await,
+        Ok(Vec::new())
+    );
     broker
-        .remove_shared("k", "a")
+        .shared_store()
+        .remove("k", "a")
         .await
         .expect("deleting a missing value succeeds");
 
@@ -47,25 +60,35 @@ async fn shared_store_supports_conditional_writes_listing_and_deletion() {
         PutResult::Done
     );
 
-    let page = broker.list_shared("k", None, 2).await.expect("a leader");
+    let page = broker
+        .shared_store()
+        .list("k", None, 2)
+        .await
+        .expect("a leader");
     let names: Vec<&str> = page.iter().map(|(name, _)| name.as_str()).collect();
     assert_eq!(names, ["a", "b"]);
-    let page = broker.list_shared("k", Some("b"), 2).await;
+    let page = broker.shared_store().list("k", Some("b"), 2).await;
     let rest = vec![("c".to_owned(), Bytes::from_static(b"3"))];
     assert_eq!(page, Ok(rest));
-    broker.remove_shared("k", "a").await.expect("a leader");
+    broker
+        .shared_store()
+        .remove("k", "a")
+        .await
+        .expect("a leader");
     assert_eq!(get("k", "a").await, None);
     assert_eq!(get("l", "a").await, Some(Bytes::from_static(b"5")));
 
     // The table is hidden from users.
     let region: Region = "shelf".parse().expect("a region");
     let found = broker
-        .find_table(AccountId::DEFAULT, &region, ":shelf")
+        .tables()
+        .find(AccountId::DEFAULT, &region, ":shelf")
         .await;
     assert!(found.expect("a leader").is_none());
     assert!(
         broker
-            .tables(AccountId::DEFAULT, &region, None, 9)
+            .tables()
+            .list(AccountId::DEFAULT, &region, None, 9)
             .is_empty()
     );
     node.shutdown().await;

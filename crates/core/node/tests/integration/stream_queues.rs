@@ -26,7 +26,7 @@ async fn start(dir: &tempfile::TempDir) -> Node {
 async fn current_stream(broker: &Broker) -> Arc<Stream> {
     broker.catch_up_catalog().await.expect("a leader");
     let region = Region::us_east_1();
-    let found = broker.find_stream(AccountId::DEFAULT, &region, "s");
+    let found = broker.streams().find(AccountId::DEFAULT, &region, "s");
     found.await.expect("a leader").expect("the stream")
 }
 
@@ -67,7 +67,10 @@ async fn put_across_hash_range(broker: &Broker, first: u32) {
         partition_key: "k".into(),
         data: (first + n).to_string().into_bytes().into(),
     });
-    let puts = broker.put_records(&stream, records.collect()).await;
+    let puts = broker
+        .streams()
+        .put_records(&stream, records.collect())
+        .await;
     let puts = puts.expect("a leader");
     assert!(
         puts.iter()
@@ -85,7 +88,9 @@ async fn drain(broker: &Broker, queue: &StreamQueue, count: usize) -> Vec<u32> {
             attempt: None,
             wait_ms: 20_000,
         };
-        let received = broker.receive_from_stream(queue, RecordSet::Live, options);
+        let received = broker
+            .stream_queues()
+            .receive(queue, RecordSet::Live, options);
         let guarded = received.await.expect("a response");
         let messages = guarded.confirm().await.messages;
         assert!(!messages.is_empty(), "{} of {count} received", found.len());
@@ -104,7 +109,9 @@ async fn drain(broker: &Broker, queue: &StreamQueue, count: usize) -> Vec<u32> {
                 }
             })
             .collect();
-        let results = broker.acknowledge_in_stream(&now, RecordSet::Live, &receipts);
+        let results = broker
+            .stream_queues()
+            .acknowledge(&now, RecordSet::Live, &receipts);
         let results = results.await.expect("a leader");
         assert!(results.iter().all(|r| *r == DeleteResult::Deleted));
         let data = messages.iter().map(|message| {
@@ -131,7 +138,8 @@ async fn resharding_neither_loses_nor_duplicates_records() {
         ..StreamRow::default()
     };
     broker
-        .create_stream(row, 1)
+        .streams()
+        .create(row, 1)
         .await
         .expect("a leader")
         .expect("a new name");
@@ -144,12 +152,12 @@ async fn resharding_neither_loses_nor_duplicates_records() {
             visibility_timeout_ms: 30_000,
             ..StreamQueueRow::default()
         });
-        broker.change_stream(row)
+        broker.streams().change(row)
     })
     .await;
     let stream = settled_stream(&broker).await;
     let number = stream.row.queues[0].queue;
-    let queue = broker.find_stream_queue(number).await.expect("a leader");
+    let queue = broker.stream_queues().find(number).await.expect("a leader");
     let queue = queue.expect("the queue");
 
     let reader = tokio::spawn({
@@ -166,7 +174,7 @@ async fn resharding_neither_loses_nor_duplicates_records() {
     for step in steps {
         let (broker, step) = (&broker, &step);
         update_stream(broker, |stream| async move {
-            broker.reshard(&stream, step.clone()).await
+            broker.streams().reshard(&stream, step.clone()).await
         })
         .await;
         // Put records both during and after resharding, which closes parent shards and opens child shards.

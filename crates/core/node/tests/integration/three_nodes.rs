@@ -50,7 +50,8 @@ async fn create_queue(broker: &Broker, name: &str) -> Arc<Queue> {
         ..CreateQueue::default()
     };
     broker
-        .create_queue(command)
+        .queues()
+        .create(command)
         .await
         .expect("a leader")
         .expect("a new name")
@@ -77,6 +78,7 @@ async fn receive(broker: &Broker, queue: &Arc<Queue>, wait_ms: u64) -> Vec<Recei
         wait_ms,
     };
     broker
+        .queues()
         .receive(queue, options)
         .await
         .expect("a response")
@@ -92,12 +94,14 @@ async fn messages_are_sent_received_and_deleted_through_different_nodes() {
     for name in ["orders", "orders.fifo"] {
         let queue = create_queue(&brokers[0], name).await;
         let found = brokers[1]
-            .find_queue(queue.account, &queue.region, &queue.name)
+            .queues()
+            .find(queue.account, &queue.region, &queue.name)
             .await;
         assert_eq!(found.expect("a leader").expect("the queue").id, queue.id);
         for n in 0..20 {
             let sender = &brokers[n as usize % 3];
             sender
+                .queues()
                 .send(&queue, vec![message(n, "g")])
                 .await
                 .expect("sent");
@@ -108,7 +112,11 @@ async fn messages_are_sent_received_and_deleted_through_different_nodes() {
             assert!(!got.is_empty(), "{name}: {} of 20", seen.len());
             let receipts: Vec<_> = got.iter().map(|m| m.receipt).collect();
             seen.extend(got.into_iter().map(|m| m.record.payload));
-            brokers[1].delete(&queue, &receipts).await.expect("deleted");
+            brokers[1]
+                .queues()
+                .delete_messages(&queue, &receipts)
+                .await
+                .expect("deleted");
         }
         let expected: Vec<Bytes> = (0..20)
             .map(|n| Bytes::from(format!("message {n}")))
@@ -194,6 +202,7 @@ async fn waiting_long_poll_wakes_for_a_message_sent_through_another_node() {
         parked.await.expect("the task yields once");
         nodes[sender]
             .broker()
+            .queues()
             .send(&queue, vec![message(sender as u64, "")])
             .await
             .expect("sent");
@@ -217,6 +226,7 @@ async fn restarted_cluster_retains_acknowledged_messages() {
     for n in 0..30 {
         nodes[n as usize % 3]
             .broker()
+            .queues()
             .send(&queue, vec![message(n, "")])
             .await
             .expect("sent");
@@ -228,7 +238,7 @@ async fn restarted_cluster_retains_acknowledged_messages() {
     // If no leader responds, counts come from a replica, which may not know the commit index yet.
     let broker = nodes[1].broker();
     let all_counted = async {
-        while broker.counts(&queue).await.expect("counts").ready != 30 {
+        while broker.queues().counts(&queue).await.expect("counts").ready != 30 {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     };
@@ -272,6 +282,7 @@ async fn assert_rejoins_as_new_member(damage: impl FnOnce(&Path)) {
     for n in 0..30 {
         nodes[n as usize % 3]
             .broker()
+            .queues()
             .send(&queue, vec![message(n, "")])
             .await
             .expect("sent");
@@ -300,7 +311,12 @@ async fn assert_rejoins_as_new_member(damage: impl FnOnce(&Path)) {
         .expect("the cluster recovers in time");
     // The cluster now tolerates the loss of another node.
     nodes.remove(1).shutdown().await;
-    let counts = replacement.broker().counts(&queue).await.expect("counts");
+    let counts = replacement
+        .broker()
+        .queues()
+        .counts(&queue)
+        .await
+        .expect("counts");
     assert_eq!(counts.ready, 30);
     nodes.remove(0).shutdown().await;
     replacement.shutdown().await;
@@ -319,16 +335,16 @@ async fn consistent_shard_read_on_a_lagging_replica_returns_every_acknowledged_r
         record_kib_max: 1,
         ..StreamRow::default()
     };
-    let created = writer.create_stream(row, 1).await.expect("a leader");
+    let created = writer.streams().create(row, 1).await.expect("a leader");
     created.expect("a new name");
     let stream = loop {
-        let generation = writer.catalog_generation();
-        let found = writer.find_stream(account(), &region, "s").await;
+        let generation = writer.catalog().generation();
+        let found = writer.streams().find(account(), &region, "s").await;
         let found = found.expect("a leader").expect("the stream");
         if found.row.status() != StreamStatus::Creating {
             break found;
         }
-        writer.catalog_changed(generation).await;
+        writer.catalog().changed(generation).await;
     };
     let shard = stream.shards().next().expect("a shard");
     for (position, node) in (1..=300).zip(nodes.iter().cycle()) {
@@ -338,12 +354,12 @@ async fn consistent_shard_read_on_a_lagging_replica_returns_every_acknowledged_r
             partition_key: "k".into(),
             data: Bytes::from_static(b"r"),
         };
-        let put = writer.put_records(&stream, vec![record]).await;
+        let put = writer.streams().put_records(&stream, vec![record]).await;
         put.expect("a leader");
         // Followers learn of a commit later than the writer does, so their replicas may still lack the record.
         let reader = node.broker();
         for (from, records) in [(position, 1), (position + 1, 0)] {
-            let read = reader.read_shard_current(shard, from, 1, 1).await;
+            let read = reader.streams().read_shard_current(shard, from, 1, 1).await;
             let read = read.expect("a leader");
             assert_eq!((read.records.len(), read.next), (records, position + 1));
         }
@@ -358,7 +374,7 @@ async fn leader_discards_a_write_that_arrives_after_its_expiry_time() {
     for (index, broker) in nodes.iter().map(Node::broker).enumerate() {
         for (expires_at_ms, error) in [(1, Some(RouteError::Unavailable)), (u64::MAX, None)] {
             let (region, name) = (Region::us_east_1(), format!("q{index}"));
-            let mut write = Box::pin(broker.create_queue(CreateQueue {
+            let mut write = Box::pin(broker.queues().create(CreateQueue {
                 account: account().to_string(),
                 region: region.to_string(),
                 name: name.clone(),
@@ -371,7 +387,10 @@ async fn leader_discards_a_write_that_arrives_after_its_expiry_time() {
             assert_eq!(result.err(), error);
             broker.catch_up_catalog().await.expect("a leader");
             assert_eq!(
-                broker.queues(account(), &region, &name, None, 1).is_empty(),
+                broker
+                    .queues()
+                    .list(account(), &region, &name, None, 1)
+                    .is_empty(),
                 error.is_some()
             );
         }

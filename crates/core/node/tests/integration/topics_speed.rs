@@ -34,14 +34,14 @@ async fn create_queue(broker: &Broker, n: usize) -> Arc<Queue> {
         name: format!("q{n}"),
         ..CreateQueue::default()
     };
-    let created = broker.create_queue(command).await.expect("a leader");
+    let created = broker.queues().create(command).await.expect("a leader");
     created.expect("a new name")
 }
 
 async fn ready_message_count(broker: &Broker, queues: &[Arc<Queue>]) -> u64 {
     let mut sum = 0;
     for queue in queues {
-        sum += broker.counts(queue).await.expect("counts").ready;
+        sum += broker.queues().counts(queue).await.expect("counts").ready;
     }
     sum
 }
@@ -64,7 +64,7 @@ async fn measure_fan_out_throughput_to_ten_queues() {
         name: "t".into(),
         ..TopicRow::default()
     };
-    let topic = broker.create_topic(row).await.expect("a leader");
+    let topic = broker.topics().create(row).await.expect("a leader");
     let topic = topic.expect("a new name");
     let mut queues = Vec::new();
     for n in 0..QUEUE_COUNT {
@@ -100,7 +100,7 @@ async fn measure_fan_out_throughput_to_ten_queues() {
                     span: None,
                 };
                 let message = [message];
-                while let Err(error) = broker.publish(&topic, &message).await {
+                while let Err(error) = broker.topics().publish(&topic, &message).await {
                     assert_eq!(error, PublishError::Full);
                     tokio::time::sleep(Duration::from_millis(5)).await;
                 }

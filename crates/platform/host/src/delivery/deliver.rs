@@ -239,7 +239,7 @@ impl Host {
         route: &Route<'_>,
         record: &Record,
     ) -> Result<Arc<TargetInfo>, DeliveryError> {
-        let now = (self.broker().catalog_generation(), self.now_ms() / 1_000);
+        let now = (self.broker().catalog().generation(), self.now_ms() / 1_000);
         if let Some(target) = route.cache.and_then(|cache| cache.get(now)) {
             return Ok(target);
         }

@@ -140,10 +140,12 @@ impl Host {
         }
         let local = || match arn.service {
             "sqs" => broker
-                .find_local_queue(&(arn.account, arn.region.clone(), arn.resource.parse().ok()?))
+                .queues()
+                .find_local(&(arn.account, arn.region.clone(), arn.resource.parse().ok()?))
                 .map(Source::Queue),
             "kinesis" => broker
-                .find_local_stream(
+                .streams()
+                .find_local(
                     arn.account,
                     &arn.region,
                     arn.resource.strip_prefix("stream/")?,

@@ -103,7 +103,7 @@ impl Quotas {
             measured: Notify::new(),
         });
         let weak = Arc::downgrade(&shared);
-        broker.on_broadcast(
+        broker.peers().on_broadcast(
             Channel::Traffic,
             Box::new(move |peer, report| {
                 if let Some(quotas) = weak.upgrade().map(Self).filter(Self::is_enabled)
@@ -147,7 +147,7 @@ impl Quotas {
 
     #[inline]
     fn refresh(&self) {
-        if self.0.broker.catalog_generation() != self.0.generation.load(Ordering::Acquire) {
+        if self.0.broker.catalog().generation() != self.0.generation.load(Ordering::Acquire) {
             self.reload();
         }
     }
@@ -160,7 +160,7 @@ impl Quotas {
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
         // Both are read before the settings, so that no change is missed.
-        let generation = self.0.broker.catalog_generation();
+        let generation = self.0.broker.catalog().generation();
         let revision = settings::revision(&self.0.broker);
         if std::mem::replace(&mut *loaded, revision) != revision {
             let settings = Settings::load(&self.0.broker);
@@ -465,7 +465,10 @@ impl Quotas {
             let report = self.ledger().take_report();
             if let Ok(report) = serde_json::to_vec(&report) {
                 // A lost report only makes a peer admit more requests.
-                self.0.broker.broadcast(Channel::Traffic, &report.into());
+                self.0
+                    .broker
+                    .peers()
+                    .broadcast(Channel::Traffic, &report.into());
             }
             sleep(INTERVAL_MIN).await;
         }
@@ -492,14 +495,14 @@ impl Quotas {
 
     async fn tick(&self) -> Infallible {
         loop {
-            let generation = self.0.broker.catalog_generation();
+            let generation = self.0.broker.catalog().generation();
             if self.is_enabled() {
                 let started = Instant::now();
                 sleep(INTERVAL).await;
                 self.update(|ledger, now| ledger.tick(now - started, now));
                 self.0.measurement_needed.notify_one();
             } else {
-                self.0.broker.catalog_changed(generation).await;
+                self.0.broker.catalog().changed(generation).await;
             }
         }
     }

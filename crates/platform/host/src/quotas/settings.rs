@@ -45,9 +45,9 @@ pub(super) struct Settings {
 
 impl Settings {
     pub(super) fn load(broker: &Broker) -> Self {
-        let rows = broker.documents::<Row>("").into_iter();
+        let rows = broker.catalog().documents::<Row>("").into_iter();
         Self {
-            default: broker.document(DEFAULT_NAME).unwrap_or_default(),
+            default: broker.catalog().document(DEFAULT_NAME).unwrap_or_default(),
             overrides: rows
                 .filter_map(|(name, row)| Some((name.parse().ok()?, row)))
                 .collect(),
@@ -78,6 +78,7 @@ impl Settings {
 /// 0 until the first change.
 pub(super) fn revision(broker: &Broker) -> u64 {
     broker
+        .catalog()
         .value(REVISION_KIND, DEFAULT_NAME)
         .map_or(0, |(_, version)| version)
 }
@@ -96,9 +97,10 @@ pub async fn change_limits(
     for _ in 0..ATTEMPTS_MAX {
         broker.catch_up_catalog().await?;
         let version = broker
+            .catalog()
             .value(Row::KIND, &name)
             .map_or(0, |(_, version)| version);
-        let old: Row = broker.document(&name).unwrap_or_default();
+        let old: Row = broker.catalog().document(&name).unwrap_or_default();
         let new = Row(PerQuota::from_fn(|quota| {
             changes.get(&quota).copied().unwrap_or(old.0[quota])
         }));
@@ -126,7 +128,7 @@ pub async fn change_limits(
             value: Some("{}".into()),
             if_version: None,
         };
-        match broker.set_values(vec![row, revision]).await? {
+        match broker.catalog().set_values(vec![row, revision]).await? {
             Ok(()) => return Ok(()),
             Err(CatalogError::Changed) => {}
             Err(_) => {

@@ -27,21 +27,25 @@ impl Host {
     /// `None` if the local catalog lacks the queue.
     fn record_arrival(&self, partition: PartitionId, arrival: &Arrival) -> Option<()> {
         let broker = self.broker();
-        let queue = broker.queue(arrival.queue)?;
+        let queue = broker.queues().get(arrival.queue)?;
         let span = Span {
             context: arrival.context,
             parent: arrival.parent,
             at_ms: arrival.at.as_millis(),
         };
         let step = if let Some(number) = queue.subscription {
-            let row = broker.subscription(number)?;
+            let row = broker.topics().subscription(number)?;
             let detail = if row.queue == 0 {
                 "The copy is held, because the queue is unavailable or its account is over its quota."
             } else {
                 ""
             };
             self.tracer
-                .builder(span, StepKind::Queued, &broker.topic(row.topic)?.arn())
+                .builder(
+                    span,
+                    StepKind::Queued,
+                    &broker.topics().get(row.topic)?.arn(),
+                )
                 .target(subscription_target(&row))
                 .detail(detail)
         } else {
@@ -52,8 +56,9 @@ impl Host {
                     "It reached the maxReceiveCount of its queue without being deleted.",
                 ),
                 ArrivalCause::Moved(source) => match broker
-                    .queue(source)
-                    .and_then(|source| broker.subscription(source.subscription?))
+                    .queues()
+                    .get(source)
+                    .and_then(|source| broker.topics().subscription(source.subscription?))
                 {
                     Some(row) if row.queue != 0 => (
                         StepKind::DeadLettered,

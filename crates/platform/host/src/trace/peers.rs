@@ -22,6 +22,7 @@ impl Host {
             Some(found.encode_to_vec().into())
         };
         self.broker()
+            .peers()
             .set_query_handler(QueryKind::Traces, Box::new(search));
     }
 }
@@ -30,6 +31,7 @@ impl Host {
 #[boxed]
 pub async fn search_member(broker: &Broker, node: NodeId, query: Bytes) -> Option<Bytes> {
     broker
+        .peers()
         .query_member(QueryKind::Traces, node, query, SEARCH_TIMEOUT)
         .await
 }

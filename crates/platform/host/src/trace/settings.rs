@@ -91,6 +91,7 @@ impl SettingsCache {
 
     pub(super) fn load(&self, broker: &Broker, account: AccountId) -> Settings {
         broker
+            .catalog()
             .document(&account.to_string())
             .unwrap_or_else(|| Settings {
                 rate: self.default,
@@ -100,14 +101,17 @@ impl SettingsCache {
 
     /// The settings of an account that has tracing enabled. While none has, this takes no lock.
     pub(super) fn enabled(&self, broker: &Broker, account: AccountId) -> Option<Arc<Settings>> {
-        let generation = broker.catalog_generation();
+        let generation = broker.catalog().generation();
         if self.off_at.load(Ordering::Relaxed) == generation {
             return None;
         }
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         if state.generation != Some(generation) || state.accounts.len() >= CACHED_MAX {
-            let is_off =
-                self.default == Rate::OFF && broker.values(Settings::KIND, "", None, 1).is_empty();
+            let is_off = self.default == Rate::OFF
+                && broker
+                    .catalog()
+                    .values(Settings::KIND, "", None, 1)
+                    .is_empty();
             *state = State {
                 generation: Some(generation),
                 is_off,

@@ -46,6 +46,7 @@ impl InternalQueue<'_> {
             ..NewMessage::default()
         };
         broker
+            .queues()
             .send(&self.open(broker).await?, vec![message])
             .await?;
         Ok(Settled::confirmed())
@@ -53,7 +54,7 @@ impl InternalQueue<'_> {
 
     async fn open(&self, broker: &Broker) -> Result<Arc<Queue>, RouteError> {
         let (account, region, name) = &self.key;
-        if let Some(queue) = broker.find_queue(*account, region, name).await? {
+        if let Some(queue) = broker.queues().find(*account, region, name).await? {
             return Ok(queue);
         }
         let mut attributes = Self::attributes();
@@ -71,13 +72,15 @@ impl InternalQueue<'_> {
         };
         match broker
             .with_quota_mode(QuotaMode::Reserve)
-            .create_queue(request)
+            .queues()
+            .create(request)
             .await?
         {
             Ok(queue) => Ok(queue),
             // Another request created it first.
             Err(_) => broker
-                .find_queue(*account, region, name)
+                .queues()
+                .find(*account, region, name)
                 .await?
                 .ok_or(RouteError::Unavailable),
         }

@@ -66,7 +66,8 @@ impl Timers<'_> {
     /// The regions in which an account has stored timers.
     pub fn regions(broker: &Broker, kind: &str, account: AccountId) -> Vec<Region> {
         let mut regions: Vec<_> = broker
-            .blob_stores(&format!("{kind}:{account}:"))
+            .blobs()
+            .list_stores(&format!("{kind}:{account}:"))
             .iter()
             .filter_map(region_of)
             .collect();
@@ -87,13 +88,13 @@ impl Timers<'_> {
     pub fn stores(&self) -> Vec<BlobStore> {
         STORES
             .into_iter()
-            .filter_map(|number| self.broker.blob_store(&self.store_name(number)))
+            .filter_map(|number| self.broker.blobs().find_store(&self.store_name(number)))
             .collect()
     }
 
     /// The store for a key, if the local catalog has it.
     pub fn store(&self, key: &str) -> Option<BlobStore> {
-        self.broker.blob_store(&self.store_name_for(key))
+        self.broker.blobs().find_store(&self.store_name_for(key))
     }
 
     /// Like [`Self::store`], but creates the missing stores.
@@ -107,11 +108,12 @@ impl Timers<'_> {
         }
         // Stores that are created concurrently would all be placed in the same partition, so they are created in order.
         for name in STORES.map(|number| self.store_name(number)) {
-            if self.broker.blob_store(&name).is_none() {
+            if self.broker.blobs().find_store(&name).is_none() {
                 // A rejection means that another request has created it.
                 let _ = self
                     .broker
-                    .create_blob_store(&name, self.account, BTreeMap::new())
+                    .blobs()
+                    .create_store(&name, self.account, BTreeMap::new())
                     .await?;
                 self.broker.catch_up_catalog().await?;
             }
@@ -130,7 +132,8 @@ impl Timers<'_> {
             ..BlobWrite::put(key, Bytes::new())
         };
         self.broker
-            .write_blobs(&self.open(key).await?, Vec::new(), vec![write], None)
+            .blobs()
+            .write(&self.open(key).await?, Vec::new(), vec![write], None)
             .await
             .map(drop)
     }
@@ -214,10 +217,10 @@ impl<H: TimerHandler> Routes for Stores<H> {
     fn keys(&self, changes: &CatalogChanges) -> Vec<u64> {
         let prefix = format!("{}:", H::KIND);
         let stores = match changes {
-            CatalogChanges::All => self.0.blob_stores(&prefix),
+            CatalogChanges::All => self.0.blobs().list_stores(&prefix),
             CatalogChanges::Rows(rows) => rows
                 .iter()
-                .filter_map(|row| self.0.blob_store_with_id(row.id()?))
+                .filter_map(|row| self.0.blobs().get_store(row.id()?))
                 .filter(|store| store.name().starts_with(&prefix))
                 .collect(),
         };
@@ -226,12 +229,12 @@ impl<H: TimerHandler> Routes for Stores<H> {
 
     fn load(&self, id: &u64, rows: &mut RowReader<'_>) -> Result<Option<()>, RouteError> {
         rows.track(RowKey::Id(*id));
-        let store = self.0.blob_store_with_id(*id);
+        let store = self.0.blobs().get_store(*id);
         Ok(store.and_then(|store| rows.leads(store.partition()).then_some(())))
     }
 
     async fn run(&self, id: u64, (): (), watch: RouteWatch<()>) {
-        if let Some(store) = self.0.blob_store_with_id(id)
+        if let Some(store) = self.0.blobs().get_store(id)
             && let Some(region) = region_of(&store)
         {
             let mut worker = StoreWorker {
@@ -274,7 +277,7 @@ impl<H: TimerHandler> StoreWorker<H> {
             count_max: BATCH.records as u64,
             ..ListBlobs::default()
         };
-        let page = self.broker.list_blobs_if_leader(&self.store, request);
+        let page = self.broker.blobs().list_if_leader(&self.store, request);
         let mut due = page.unwrap_or_default().blobs;
         due.truncate(BATCH.fit(&due, Self::memory_bytes));
         due
@@ -287,7 +290,7 @@ impl<H: TimerHandler> StoreWorker<H> {
         else {
             return Vec::new();
         };
-        let Some(page) = self.broker.list_blobs_if_leader(&self.store, request) else {
+        let Some(page) = self.broker.blobs().list_if_leader(&self.store, request) else {
             return Vec::new();
         };
         // An earlier leader may have claimed a timer that is due this soon. Rewriting it would make it fire twice.
@@ -313,7 +316,7 @@ impl<H: TimerHandler> StoreWorker<H> {
     /// `None` if the timer was just deleted, or its block awaits repair.
     async fn load<'a>(&'a self, blob: &'a Blob) -> Result<Option<Timer<'a>>, RouteError> {
         let data = match blob.chunks.first() {
-            Some(chunk) => self.broker.read_blob_chunk(&self.store, *chunk).await?,
+            Some(chunk) => self.broker.blobs().read_chunk(&self.store, *chunk).await?,
             None => Some(Bytes::new()),
         };
         Ok(data.map(|data| Timer {
@@ -350,7 +353,8 @@ impl<H: TimerHandler> StoreWorker<H> {
         };
         let outcome = self
             .broker
-            .write_blobs(
+            .blobs()
+            .write(
                 &self.store,
                 vec![BlobCondition::version(key, version)],
                 vec![write],

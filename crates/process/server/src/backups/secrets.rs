@@ -67,7 +67,10 @@ async fn find(host: &Host) -> Result<Vec<&'static str>, RouteError> {
     if host.identity().mode() != AuthMode::Open {
         found.push("the key that protects session tokens");
     }
-    if broker.any_subscription(&|row| is_secret_url(&row.endpoint)) {
+    if broker
+        .topics()
+        .any_subscription(&|row| is_secret_url(&row.endpoint))
+    {
         found.push("credentials in the URLs of subscriptions");
     }
     for (name, description, has_secret) in TABLE_SECRETS {
@@ -84,7 +87,9 @@ async fn find(host: &Host) -> Result<Vec<&'static str>, RouteError> {
 fn any_value(broker: &Broker, kind: &str, has_secret: HasSecret) -> bool {
     let mut after = None;
     loop {
-        let mut page = broker.values(kind, "", after.as_deref(), PAGE_ROWS);
+        let mut page = broker
+            .catalog()
+            .values(kind, "", after.as_deref(), PAGE_ROWS);
         if page.iter().any(|(_, row)| has_secret(row)) {
             return true;
         }

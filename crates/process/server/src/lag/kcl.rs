@@ -224,7 +224,9 @@ impl<'a> Finder<'a> {
             return Some(stream);
         }
         let streams = self.region(table).kinesis.get_or_insert_with(|| {
-            let streams = broker.streams(table.account, &table.region, None, usize::MAX);
+            let streams = broker
+                .streams()
+                .list(table.account, &table.region, None, usize::MAX);
             streams.into_iter().map(Arc::new).collect()
         });
         let mut found = candidates(meter, (table, leases), streams, previous).await;
@@ -245,7 +247,8 @@ impl<'a> Finder<'a> {
         let own = format!(":{}:{}:stream/", table.region, table.account);
         let name = name.split_once(&own).map_or(name, |(_, name)| name);
         self.broker
-            .find_local_stream(table.account, &table.region, name)
+            .streams()
+            .find_local(table.account, &table.region, name)
     }
 
     fn table_stream(&mut self, table: &Table, shard_id: &str) -> Option<Arc<Stream>> {
@@ -269,13 +272,15 @@ impl<'a> Finder<'a> {
         }
         let obsolete = stored.keys().filter(|name| !current.contains_key(*name));
         let obsolete: Vec<_> = obsolete.take(REMOVED_MATCHES_MAX).cloned().collect();
-        let removal = broker.remove_named_checkpoints(MATCHES_READER, &obsolete);
+        let removal = broker.checkpoints().remove_named(MATCHES_READER, &obsolete);
         meter.request(Dependency::Checkpoints, removal).await;
         for (name, id) in current {
             let before = stored.get(&name);
             if before != Some(&id) {
                 let (value, before) = (id.to_string(), before.map(|id| id.to_string().into()));
-                let write = broker.set_checkpoint(MATCHES_READER, &name, value.into(), before);
+                let write = broker
+                    .checkpoints()
+                    .set(MATCHES_READER, &name, value.into(), before);
                 meter.request(Dependency::Checkpoints, write).await;
             }
         }
@@ -290,7 +295,9 @@ async fn load_matches(
     let (mut matches, mut after) = (BTreeMap::new(), prefix.clone());
     let prefix = prefix.unwrap_or_default();
     loop {
-        let read = broker.checkpoints(MATCHES_READER, after.as_deref(), PAGE_MATCHES);
+        let read = broker
+            .checkpoints()
+            .list(MATCHES_READER, after.as_deref(), PAGE_MATCHES);
         let page = meter.request(Dependency::Checkpoints, read).await?;
         let is_last = page.len() < PAGE_MATCHES;
         for (name, value) in page {

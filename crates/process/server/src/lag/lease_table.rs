@@ -132,7 +132,7 @@ pub(super) async fn scan(
     let (mut leases, floor) = (Vec::new(), budget.saturating_sub(TABLE_BYTES_MAX));
     while *budget > floor {
         let leader = Dependency::Leader(table.row.partition);
-        let page = meter.request(leader, broker.query_table(table, &query));
+        let page = meter.request(leader, broker.tables().query(table, &query));
         let page = page.await?;
         *budget = budget.saturating_sub(page.bytes.max(1));
         let items = page.items.iter().filter_map(|item| decode_item(item).ok());

@@ -43,7 +43,7 @@ impl Monitor {
 
     pub(super) fn write_metrics(&self, page: &mut Page) {
         let (is_leader, latest) = (
-            self.broker.is_leader_of(PartitionId::CATALOG),
+            self.broker.queues().is_leader_of(PartitionId::CATALOG),
             self.latest(),
         );
         match &*latest {
@@ -57,9 +57,12 @@ impl Monitor {
     pub(super) async fn run(&self, host: &Host) -> Infallible {
         let (broker, meter) = (&self.broker, LagMeter::new(&self.broker));
         loop {
-            if !broker.is_leader_of(PartitionId::CATALOG) {
+            if !broker.queues().is_leader_of(PartitionId::CATALOG) {
                 *self.latest() = None;
-                broker.wait_until_leader(PartitionId::CATALOG).await;
+                broker
+                    .queues()
+                    .wait_until_leader(PartitionId::CATALOG)
+                    .await;
             }
             let start = Instant::now();
             // A leader without a majority fails here.

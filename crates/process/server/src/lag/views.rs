@@ -44,7 +44,9 @@ async fn consumers(
     name: &str,
 ) -> Result<ConsumerList, ViewError> {
     let (host, broker) = (call.host, &scope.broker);
-    let stream = broker.find_local_stream(scope.account, &scope.region, name);
+    let stream = broker
+        .streams()
+        .find_local(scope.account, &scope.region, name);
     let stream = stream.ok_or_else(|| scope.missing("stream", name))?;
     let (id, meter) = (stream.row.stream, LagMeter::new(broker));
     let (mut list, mut consumers) = (ConsumerList::default(), Vec::new());
@@ -140,7 +142,7 @@ async fn leases(
 ) -> Result<LeaseLags, ViewError> {
     let (broker, name, source) = (&scope.broker, request.name()?, request.source.as_deref());
     let (account, region) = (scope.account, &scope.region);
-    let table = broker.find_table(account, region, name).await?;
+    let table = broker.tables().find(account, region, name).await?;
     let table = table.ok_or_else(|| scope.missing("table", name))?;
     let meter = LagMeter::new(broker);
     let mut finder = Finder::new(broker, &meter, Some(account)).await;

@@ -60,7 +60,7 @@ impl Cache {
             return entry.refresh(host, account).await;
         };
         let is_names = freshness == Freshness::Names;
-        if is_names && generation == host.broker().catalog_generation() {
+        if is_names && generation == host.broker().catalog().generation() {
             return Ok(latest);
         }
         let (size, age_ms) = (
@@ -121,7 +121,7 @@ impl Entry {
             let _guard = guard;
             let at_ms = host.now_ms();
             host.broker().catch_up_catalog().await?;
-            let generation = host.broker().catalog_generation();
+            let generation = host.broker().catalog().generation();
             let mut requests = Vec::new();
             for service in host.services() {
                 requests.extend(

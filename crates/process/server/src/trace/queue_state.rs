@@ -68,7 +68,7 @@ async fn state(
     is_complete: bool,
 ) -> Result<Option<TraceStep>, RouteError> {
     broker.catch_up_catalog().await?;
-    let Some(queue) = broker.queue(ResourceId(location.queue)) else {
+    let Some(queue) = broker.queues().get(ResourceId(location.queue)) else {
         return Ok(is_complete.then(|| {
             tree.derive(
                 index,
@@ -84,7 +84,11 @@ async fn state(
             .partition
             .is_none_or(|number| number == partition.0)
     }) {
-        reads.push(broker.message_at(&queue, *partition, location.position));
+        reads.push(
+            broker
+                .queues()
+                .message_at(&queue, *partition, location.position),
+        );
     }
     let span_of = |message: &PeekedMessage| Some(message.record.as_ref()?.span_context()?.span);
     let found = try_join_all(reads)
@@ -156,6 +160,7 @@ async fn current(
         }
         MessageState::BlockedBy(position) => {
             let cause = match broker
+                .queues()
                 .message_at(queue, message.partition, position)
                 .await?
             {

@@ -90,6 +90,7 @@ pub(super) async fn set(
         Ok((Some(settings), ()))
     };
     host.broker()
+        .catalog()
         .change_document(account.to_string(), edit)
         .await
         .map_err(|error| match error {

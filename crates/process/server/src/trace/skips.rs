@@ -98,7 +98,10 @@ fn skips(broker: &Broker, consumer: &LateConsumer, record: &TraceStep) -> bool {
                 .is_some_and(|stream| stream.table_arn() == record.resource);
     };
     let is_source = || {
-        let (stream, arn) = (broker.stream_by_id(*stream)?, Arn::parse(&record.resource)?);
+        let (stream, arn) = (
+            broker.streams().get(*stream)?,
+            Arn::parse(&record.resource)?,
+        );
         // A recreated stream has the same name, but newer shards.
         Some(
             (stream.account, &stream.region) == (arn.account, &arn.region)

@@ -33,6 +33,7 @@ impl Routes for Applications {
     fn keys(&self, changes: &CatalogChanges) -> Vec<String> {
         self.host
             .broker()
+            .catalog()
             .changed_values(changes, Application::KIND)
     }
 
@@ -50,7 +51,7 @@ impl Routes for Applications {
         // cancels it.
         let deposed = async {
             versions.cancel_on_stop(std::future::pending()).await;
-            if broker.is_leader_of(PartitionId::CATALOG) {
+            if broker.queues().is_leader_of(PartitionId::CATALOG) {
                 std::future::pending().await
             }
         };

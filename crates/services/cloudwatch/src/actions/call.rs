@@ -90,7 +90,10 @@ impl Call<'_> {
     }
 
     pub(super) fn dashboard(&self, name: &str) -> Option<Dashboard> {
-        self.host.broker().document(&self.dashboard_key(name))
+        self.host
+            .broker()
+            .catalog()
+            .document(&self.dashboard_key(name))
     }
 
     /// Creates, changes or deletes a dashboard. `edit` runs again after a conflict.
@@ -101,6 +104,7 @@ impl Call<'_> {
     ) -> Result<(), Failure> {
         let (broker, key) = (self.host.broker(), self.dashboard_key(name));
         match broker
+            .catalog()
             .change_document(key, |row| edit(row).map(|row| (row, ())))
             .await
         {

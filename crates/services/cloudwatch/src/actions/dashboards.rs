@@ -68,7 +68,10 @@ pub(super) async fn put(
 
 fn check_quota(call: &Call<'_>, name: &str, bytes: usize) -> Result<(), Failure> {
     let (broker, own_key) = (call.host.broker(), call.dashboard_key(name));
-    let mut others = broker.values(Dashboard::KIND, &call.dashboard_key(""), None, usize::MAX);
+    let mut others =
+        broker
+            .catalog()
+            .values(Dashboard::KIND, &call.dashboard_key(""), None, usize::MAX);
     others.retain(|(key, _)| *key != own_key);
     let total = bytes + others.iter().map(|(_, row)| row.len()).sum::<usize>();
     if others.len() >= DASHBOARDS_MAX || total > TOTAL_MIB_MAX << 20 {
@@ -110,7 +113,7 @@ pub(super) fn list(
     let after = after.map(|name: String| call.dashboard_key(&name));
     let prefix = call.dashboard_key(&input.dashboard_name_prefix.unwrap_or_default());
     let broker = call.host.broker();
-    let rows = broker.values(
+    let rows = broker.catalog().values(
         Dashboard::KIND,
         &prefix,
         after.as_deref(),

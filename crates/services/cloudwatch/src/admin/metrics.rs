@@ -36,8 +36,8 @@ pub(crate) async fn list(call: AdminCall<'_>, metrics: &Metrics) -> AdminResult 
     // Every queue and stream has the sampled metrics. Listing those from the local catalog avoids fetching each series
     // from the store's owner.
     let (streams, queues) = (
-        broker.streams(account, region, None, usize::MAX),
-        broker.queues(account, region, "", None, usize::MAX),
+        broker.streams().list(account, region, None, usize::MAX),
+        broker.queues().list(account, region, "", None, usize::MAX),
     );
     let streams = streams
         .iter()

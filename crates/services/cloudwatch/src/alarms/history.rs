@@ -78,7 +78,8 @@ impl<'a> History<'a> {
         loop {
             let batch = self
                 .broker
-                .checkpoints(&self.name, after.as_deref(), ITEMS_PER_BATCH)
+                .checkpoints()
+                .list(&self.name, after.as_deref(), ITEMS_PER_BATCH)
                 .await?;
             // A batch is also limited in bytes, so a short one need not be the last.
             if batch.is_empty() {
@@ -111,7 +112,8 @@ impl<'a> History<'a> {
             );
             if self
                 .broker
-                .set_checkpoint(&self.name, &key, value, None)
+                .checkpoints()
+                .set(&self.name, &key, value, None)
                 .await?
             {
                 return self.trim(item.at_ms).await;
@@ -136,7 +138,8 @@ impl<'a> History<'a> {
         }
         for keys in expired.chunks(ITEMS_PER_BATCH) {
             self.broker
-                .remove_named_checkpoints(&self.name, keys)
+                .checkpoints()
+                .remove_named(&self.name, keys)
                 .await?;
         }
         Ok(())

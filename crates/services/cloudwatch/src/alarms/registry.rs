@@ -40,7 +40,10 @@ fn parse(key: &str, row: &[u8]) -> Option<Alarm> {
 /// Every account and region that has alarms of a type.
 pub(crate) fn scopes(broker: &Broker, alarm_type: AlarmType) -> Vec<(AccountId, Region)> {
     let first_after = |after: Option<&str>| {
-        let (key, _) = broker.values(kind(alarm_type), "", after, 1).pop()?;
+        let (key, _) = broker
+            .catalog()
+            .values(kind(alarm_type), "", after, 1)
+            .pop()?;
         let mut parts = key.split('/').map(str::to_owned);
         Some((parts.next()?, parts.next()?))
     };
@@ -84,9 +87,12 @@ impl<'a> Alarms<'a> {
 
     pub(crate) fn get(self, name: &str) -> Option<Alarm> {
         let key = self.key(name);
-        TYPES
-            .into_iter()
-            .find_map(|alarm_type| parse(&key, &self.broker.value(kind(alarm_type), &key)?.0))
+        TYPES.into_iter().find_map(|alarm_type| {
+            parse(
+                &key,
+                &self.broker.catalog().value(kind(alarm_type), &key)?.0,
+            )
+        })
     }
 
     /// The sorted names of the alarms of some types that follow `after`.
@@ -94,6 +100,7 @@ impl<'a> Alarms<'a> {
         let (prefix, after) = (self.key(""), after.map(|name| self.key(name)));
         let rows = |alarm_type| {
             self.broker
+                .catalog()
                 .values(kind(alarm_type), &prefix, after.as_deref(), usize::MAX)
         };
         let mut names: Vec<_> = types
@@ -195,7 +202,7 @@ impl<'a> Alarms<'a> {
         let key = self.key(name);
         for _ in 0..ATTEMPTS_MAX {
             self.broker.catch_up_catalog().await?;
-            let rows = TYPES.map(|alarm_type| self.broker.value(kind(alarm_type), &key));
+            let rows = TYPES.map(|alarm_type| self.broker.catalog().value(kind(alarm_type), &key));
             let before = rows.iter().flatten().find_map(|(row, _)| parse(&key, row));
             let after = edit(before.clone())?;
             if after == before {
@@ -214,7 +221,7 @@ impl<'a> Alarms<'a> {
                         .map(|alarm| format::json(alarm).into()),
                     if_version: Some(row.map_or(0, |(_, version)| version)),
                 });
-            match self.broker.set_values(writes.collect()).await? {
+            match self.broker.catalog().set_values(writes.collect()).await? {
                 Ok(()) => {
                     self.record(name, before.as_ref(), after.as_ref()).await;
                     return Ok(after);

@@ -109,7 +109,9 @@ impl Metrics {
                 reply.encode_to_vec().into()
             })
         });
-        broker.set_owner_handler(OwnerKind::Metrics, handler);
+        broker
+            .peers()
+            .set_owner_handler(OwnerKind::Metrics, handler);
         metrics
     }
 
@@ -140,13 +142,15 @@ impl Metrics {
 
     pub(crate) fn is_owner(&self) -> bool {
         self.broker
-            .is_leader_of(self.broker.owner_partition(OWNER_KEY))
+            .queues()
+            .is_leader_of(self.broker.peers().owner_partition(OWNER_KEY))
     }
 
     pub(crate) async fn becomes_owner(&self, within: Duration) -> bool {
         let leading = self
             .broker
-            .wait_until_leader(self.broker.owner_partition(OWNER_KEY));
+            .queues()
+            .wait_until_leader(self.broker.peers().owner_partition(OWNER_KEY));
         tokio::time::timeout(within, leading).await.is_ok()
     }
 
@@ -300,11 +304,12 @@ impl Metrics {
         let reply = if self.is_owner() {
             self.owner.handle(request).await
         } else {
-            let owner = self.broker.owner_partition(OWNER_KEY);
+            let owner = self.broker.peers().owner_partition(OWNER_KEY);
             let body = request.encode_to_vec().into();
-            let reply = self
-                .broker
-                .call_owner(OwnerKind::Metrics, owner, body, RPC_TIMEOUT);
+            let reply =
+                self.broker
+                    .peers()
+                    .call_owner(OwnerKind::Metrics, owner, body, RPC_TIMEOUT);
             Reply::decode(reply.await?)
                 .map_err(|error| RouteError::Unreadable(error.to_string()))?
         };

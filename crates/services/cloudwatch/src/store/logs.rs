@@ -53,17 +53,18 @@ impl Log {
         let ready = async {
             loop {
                 // Read the catalog's change counter before looking up the stream, so that no change is missed.
-                let generation = broker.catalog_generation();
+                let generation = broker.catalog().generation();
                 let found = broker
-                    .find_stream(AccountId::DEFAULT, &region(), self.name)
+                    .streams()
+                    .find(AccountId::DEFAULT, &region(), self.name)
                     .await?;
                 match found {
                     Some(stream) if stream.row.status() != StreamStatus::Creating => {
                         return Ok(stream.row.stream);
                     }
-                    Some(_) => broker.catalog_changed(generation).await,
+                    Some(_) => broker.catalog().changed(generation).await,
                     // A conflict means that another node has created the stream.
-                    None => drop(broker.create_stream(row.clone(), 1).await?),
+                    None => drop(broker.streams().create(row.clone(), 1).await?),
                 }
             }
         };
@@ -73,7 +74,7 @@ impl Log {
 
     async fn stream(&self, broker: &Broker) -> Result<Arc<Stream>, RouteError> {
         let number = self.stream.get_or_try_init(|| self.create(broker)).await?;
-        broker.stream_by_id(*number).ok_or(RouteError::Unavailable)
+        broker.streams().get(*number).ok_or(RouteError::Unavailable)
     }
 
     /// Appends records and returns their positions.
@@ -99,7 +100,7 @@ impl Log {
                     data,
                 });
             }
-            for put in broker.put_records(&stream, batch).await? {
+            for put in broker.streams().put_records(&stream, batch).await? {
                 match put {
                     RecordOutcome::Stored { position, .. } => positions.push(position),
                     RecordOutcome::Throttled | RecordOutcome::Failed => {
@@ -160,6 +161,7 @@ impl Log {
         let stream = self.stream(broker).await?;
         let shard = stream.shards().next().ok_or(RouteError::Unavailable)?;
         let read = broker
+            .streams()
             .read_shard_current(shard, from, records_max, bytes_max)
             .await?;
         Ok((read.records, read.next))
@@ -173,7 +175,7 @@ impl Log {
     ) -> Result<(u64, u64), RouteError> {
         let stream = self.stream(broker).await?;
         let shard = stream.shards().next().ok_or(RouteError::Unavailable)?;
-        let ends = broker.shard_ends(shard, Some(at)).await?;
+        let ends = broker.streams().shard_ends(shard, Some(at)).await?;
         Ok((ends.since, ends.next))
     }
 
@@ -181,6 +183,6 @@ impl Log {
     pub(crate) async fn end(&self, broker: &Broker) -> Result<u64, RouteError> {
         let stream = self.stream(broker).await?;
         let shard = stream.shards().next().ok_or(RouteError::Unavailable)?;
-        Ok(broker.shard_ends(shard, None).await?.next)
+        Ok(broker.streams().shard_ends(shard, None).await?.next)
     }
 }

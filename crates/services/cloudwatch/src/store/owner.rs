@@ -139,7 +139,8 @@ impl Owner {
     async fn load(&self) -> Result<Arc<State>, RouteError> {
         let stored_index = self
             .broker
-            .checkpoint(INDEX_CHECKPOINT_KEY, INDEX_CHECKPOINT_NAME)
+            .checkpoints()
+            .get(INDEX_CHECKPOINT_KEY, INDEX_CHECKPOINT_NAME)
             .await?;
         let mut head = Head::default();
         if let Some(stored_index) = &stored_index {

@@ -344,7 +344,8 @@ impl Owner {
             .clone();
         if !self
             .broker
-            .set_checkpoint(
+            .checkpoints()
+            .set(
                 INDEX_CHECKPOINT_KEY,
                 INDEX_CHECKPOINT_NAME,
                 value.clone(),

@@ -51,7 +51,7 @@ const fn starts_at_zero(previous: &Totals, minute: u64, created: Timestamp) -> b
 async fn sample_queues(metrics: &Metrics, previous: &mut Totals, minute: u64) -> bool {
     let mut is_complete = true;
     let queues = metrics.broker.all_queues();
-    let mut counts = metrics.broker.queue_stats(&queues).await;
+    let mut counts = metrics.broker.queues().stats(&queues).await;
     let mut now = HashMap::with_capacity(queues.len());
     for queue in queues {
         let parts = counts.remove(&queue.id).unwrap_or_default();
@@ -120,7 +120,7 @@ async fn sample_streams(metrics: &Metrics, previous: &mut Totals, minute: u64) -
         };
         let ends = stream
             .shards()
-            .map(|shard| metrics.broker.shard_ends(shard, None));
+            .map(|shard| metrics.broker.streams().shard_ends(shard, None));
         let Ok(ends) = futures::future::try_join_all(ends).await else {
             is_complete = false;
             continue;

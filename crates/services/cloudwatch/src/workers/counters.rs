@@ -40,7 +40,7 @@ fn series(broker: &Broker, counted: SampleKind, of: &SampleSource) -> Option<Ser
             | SampleKind::EmptyReceive
             | SampleKind::SentBytes
             | SampleKind::Deduplicated => {
-                let queue = broker.queue(ResourceId(*number))?;
+                let queue = broker.queues().get(ResourceId(*number))?;
                 let name = queue.name.as_str();
                 Some(SQS.series(queue.account, &queue.region, name, metric))
             }
@@ -49,12 +49,12 @@ fn series(broker: &Broker, counted: SampleKind, of: &SampleSource) -> Option<Ser
             | SampleKind::ReadAge
             | SampleKind::ReadThrottled
             | SampleKind::WriteThrottled => {
-                let stream = broker.stream_by_id(*number)?;
+                let stream = broker.streams().get(*number)?;
                 let (name, region) = (&stream.row.name, &stream.region);
                 Some(KINESIS.series(stream.account, region, name, metric))
             }
             _ => {
-                let topic = broker.topic(*number)?;
+                let topic = broker.topics().get(*number)?;
                 Some(SNS.series(topic.account, &topic.region, &topic.row.name, metric))
             }
         },

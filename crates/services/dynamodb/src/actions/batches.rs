@@ -69,6 +69,7 @@ pub(super) async fn get(
             };
             let reply = cx
                 .broker
+                .tables()
                 .read_items(std::slice::from_ref(&table), &read)
                 .await?;
             for item in &reply.items {

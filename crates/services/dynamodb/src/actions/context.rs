@@ -104,7 +104,8 @@ impl Context<'_> {
     ) -> Result<Option<Arc<Table>>, Failure> {
         let table = self
             .broker
-            .find_table(owner, &self.caller.region, name)
+            .tables()
+            .find(owner, &self.caller.region, name)
             .await?;
         let policy = table.as_deref().and_then(policy_of_table);
         if owner != self.caller.account && policy.is_none() {
@@ -158,7 +159,7 @@ impl Context<'_> {
             if row == before.row {
                 return Ok((before.clone(), before));
             }
-            match self.broker.change_table(row).await? {
+            match self.broker.tables().change(row).await? {
                 Ok(after) => return Ok((before, after)),
                 Err(CatalogError::Changed) => {}
                 Err(error) => return Err(errors::from_catalog_error(error, &before.row.name)),

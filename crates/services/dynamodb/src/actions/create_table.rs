@@ -35,7 +35,7 @@ pub(super) async fn call(
     }
     let (account, region) = (cx.caller.account, &cx.caller.region);
     cx.broker.catch_up_catalog().await?;
-    if cx.broker.has_at_least_tables(account, region, TABLES_MAX) {
+    if cx.broker.tables().has_at_least(account, region, TABLES_MAX) {
         return Err(DynamoDbError::new(
             DynamoDbErrorKind::LimitExceeded,
             format!(
@@ -44,7 +44,7 @@ pub(super) async fn call(
         )
         .into());
     }
-    match cx.broker.create_table(row).await? {
+    match cx.broker.tables().create(row).await? {
         Ok(table) => Ok(TableDescriptionResponse {
             table_description: Some(describe(
                 cx,

@@ -79,7 +79,7 @@ pub(super) async fn write_traced(
     if table.is_some() {
         writes.trace = Cause::encode(span.map(|span| span.context), cx.caller.trace());
     }
-    let outcome = cx.broker.write_items(tables, writes).await?;
+    let outcome = cx.broker.tables().write_items(tables, writes).await?;
     if let Some((table, span)) = table.zip(span)
         && outcome
             .results

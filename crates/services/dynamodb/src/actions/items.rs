@@ -203,6 +203,7 @@ pub(super) async fn get(
     };
     let reply = cx
         .broker
+        .tables()
         .read_items(std::slice::from_ref(&table), &read)
         .await?;
     let item = reply.items.into_iter().next().unwrap_or_default();

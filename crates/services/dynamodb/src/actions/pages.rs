@@ -140,7 +140,7 @@ async fn page(
     more(&mut query);
     EncodedSize::default().add(&query)?;
     query.rows_max = query.rows_max.min(page_rows_max(&query));
-    let read = cx.broker.query_table(table, &query).await?;
+    let read = cx.broker.tables().query(table, &query).await?;
     let items = read.items.iter().filter_map(EncodedItem::new).collect();
     let units = read_units(read.bytes, options.consistent);
     Ok(PageResponse {

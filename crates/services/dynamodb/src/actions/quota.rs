@@ -73,6 +73,7 @@ async fn is_quota_exempt(
     };
     let response = cx
         .broker
+        .tables()
         .read_items(std::slice::from_ref(table), &read)
         .await?;
     if let Some(existing) = response
@@ -98,6 +99,6 @@ async fn is_below_growth_limit(
     table: &Table,
     bytes_max: u64,
 ) -> Result<bool, Failure> {
-    Ok(cx.broker.table_size(table).await?.bytes < bytes_max
+    Ok(cx.broker.tables().size(table).await?.bytes < bytes_max
         && cx.host.quotas.table_growth(table.account) < bytes_max)
 }

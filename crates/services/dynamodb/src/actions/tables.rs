@@ -19,7 +19,7 @@ pub(super) async fn describe_table(
 ) -> Result<DescribeTableResponse, Failure> {
     let table = cx.current(request.table_name.as_deref()).await?;
     // If the table's partition has no leader, report a size of zero instead of failing the request.
-    let size = cx.broker.table_size(&table).await.unwrap_or_default();
+    let size = cx.broker.tables().size(&table).await.unwrap_or_default();
     let status = TableStatus::Active;
     Ok(DescribeTableResponse {
         table: Some(describe(cx, &table, status, size, |_| status)),
@@ -38,7 +38,7 @@ pub(super) async fn delete(
             )
             .into());
         }
-        match cx.broker.drop_table(&table).await? {
+        match cx.broker.tables().drop_table(&table).await? {
             Ok(()) => {
                 let status = TableStatus::Deleting;
                 let size = TableSizeReply::default();
@@ -62,7 +62,7 @@ pub(super) async fn list(
     cx.broker.catch_up_catalog().await?;
     let (account, region) = (cx.caller.account, &cx.caller.region);
     let after = request.exclusive_start_table_name.as_deref();
-    let mut found = cx.broker.tables(account, region, after, max + 1);
+    let mut found = cx.broker.tables().list(account, region, after, max + 1);
     let last = pagination::truncate(&mut found, max, |table| table.row.name.clone());
     let table_names: Vec<String> = found.into_iter().map(|table| table.row.name).collect();
     Ok(ListTablesResponse {

@@ -223,7 +223,7 @@ pub(super) async fn get(
         reads,
         bytes_max: TRANSACTION_BYTES_MAX as u64,
     };
-    let reply = cx.broker.read_items(&tables, &read).await?;
+    let reply = cx.broker.tables().read_items(&tables, &read).await?;
     if reply.too_large {
         return Err(DynamoDbError::validation(
             "Collection size of items in the transaction has exceeded the maximum allowed size",

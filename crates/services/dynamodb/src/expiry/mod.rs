@@ -52,7 +52,7 @@ struct Expiry<'a> {
 }
 
 pub(crate) async fn run(broker: &Broker) -> Infallible {
-    let mut feed = broker.catalog_change_feed();
+    let mut feed = broker.catalog().change_feed();
     let mut expiry = Expiry {
         broker,
         tables: BTreeMap::new(),
@@ -84,12 +84,14 @@ impl Expiry<'_> {
             CatalogChanges::Rows(rows) => {
                 let ids = || rows.iter().filter_map(|row| row.id());
                 let previous = ids().filter_map(|id| self.tables.remove_entry(&id));
-                let tables = ids().filter_map(|id| broker.table_with_id(id));
+                let tables = ids().filter_map(|id| broker.tables().get(id));
                 (previous.collect(), tables.collect())
             }
         };
         for table in tables {
-            if table.row.ttl_attribute.is_empty() || !broker.is_leader_of(table.partition()) {
+            if table.row.ttl_attribute.is_empty()
+                || !broker.queues().is_leader_of(table.partition())
+            {
                 continue;
             }
             // A scan in progress continues, so that frequent changes cannot keep it from reaching the table's end.
@@ -117,7 +119,7 @@ impl Expiry<'_> {
                 continue;
             }
             if entry.scan.is_none() {
-                let writes = self.broker.table_writes_if_leader(&entry.table);
+                let writes = self.broker.tables().table_writes_if_leader(&entry.table);
                 if writes == entry.scanned_writes && now_ms < entry.next_expiry_ms {
                     continue;
                 }

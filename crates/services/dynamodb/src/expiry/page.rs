@@ -56,7 +56,7 @@ pub(super) fn read(broker: &Broker, table: &Table, after: Bytes) -> Option<Page>
         bytes_max: PAGE_BYTES_MAX,
         ..QueryTable::default()
     };
-    let found = broker.query_table_if_leader(table, &query)?;
+    let found = broker.tables().query_if_leader(table, &query)?;
     let (mut expired, mut next_expiry) = (Vec::new(), None::<Number>);
     for mut item in found.items.iter().flat_map(|item| decode_item(item)) {
         match item.get(&row.ttl_attribute) {
@@ -96,7 +96,7 @@ impl Page {
                     ..WriteItems::default()
                 };
                 let tables = std::slice::from_ref(table);
-                let results = broker.write_items(tables, writes).await?.results;
+                let results = broker.tables().write_items(tables, writes).await?.results;
                 let mut is_valid = results.iter().map(|r| r.status() == WriteStatus::Done);
                 if is_valid.clone().all(|is_valid| is_valid) {
                     break;

@@ -135,7 +135,11 @@ impl<'a> Call<'a> {
 
     /// Fails if `max` rows of a kind already have names that start with `prefix`.
     pub(super) fn check_count(self, kind: &str, prefix: &str, max: usize) -> Result<(), AwsError> {
-        if self.broker().has_at_least_values(kind, prefix, max) {
+        if self
+            .broker()
+            .catalog()
+            .has_at_least_values(kind, prefix, max)
+        {
             return Err(limit_exceeded());
         }
         Ok(())
@@ -147,9 +151,12 @@ impl<'a> Call<'a> {
         name: String,
         edit: Edit<'_, Option<T>>,
     ) -> Result<(), Failure> {
-        let changed = self.broker().change_document(name, |mut row: Option<T>| {
-            edit(&mut row).map(|()| (row, ()))
-        });
+        let changed = self
+            .broker()
+            .catalog()
+            .change_document(name, |mut row: Option<T>| {
+                edit(&mut row).map(|()| (row, ()))
+            });
         changed.await.map_err(|error| {
             Failure::from_document_error(error, |message| ErrorKind::LimitExceeded.error(message))
         })

@@ -20,7 +20,10 @@ pub(super) fn authorize<T: Settings>(call: Call<'_>, name: &str) -> Result<Strin
     let arn = call
         .caller
         .regional_arn(SERVICE, &format!("{}/{name}", T::TYPE));
-    let row = call.broker().document::<Row<T>>(&row_name(call, name));
+    let row = call
+        .broker()
+        .catalog()
+        .document::<Row<T>>(&row_name(call, name));
     let alias = row.as_ref().map(|row| (RESOURCE_ALIAS, row.arn.as_str()));
     call.authorize(&arn, None, alias.as_slice()).map(|()| arn)
 }
@@ -37,6 +40,7 @@ pub(super) fn read<T: Settings>(call: Call<'_>, name: &str) -> Result<Row<T>, Fa
     authorize::<T>(call, name)?;
     Ok(call
         .broker()
+        .catalog()
         .try_document(&row_name(call, name))?
         .ok_or_else(|| not_found::<T>(name))?)
 }
@@ -48,6 +52,7 @@ pub(super) fn list<T: Settings>(
     call.authorize_account()?;
     Ok(call
         .broker()
+        .catalog()
         .documents(&row_name(call, prefix.unwrap_or_default()))
         .into_iter()
         .map(|(_, row)| row)

@@ -17,6 +17,7 @@ pub(crate) async fn list(inspection: &Inspection<'_>) -> Result<ApiDestinationLi
     let after = inspection.after().map(|name| format!("{prefix}{name}"));
     // Only the rows of this page are decoded. Concurrent requests can create a few more than the quota.
     let rows = broker
+        .catalog()
         .values(
             Destination::KIND,
             &prefix,
@@ -25,7 +26,7 @@ pub(crate) async fn list(inspection: &Inspection<'_>) -> Result<ApiDestinationLi
         )
         .into_iter()
         .filter(|(name, _)| inspection.matches(name.strip_prefix(&prefix).unwrap_or(name)))
-        .filter_map(|(name, _)| broker.document::<Destination>(&name))
+        .filter_map(|(name, _)| broker.catalog().document::<Destination>(&name))
         .filter(|row| inspection.call.may_list(&row.arn));
     let (rows, after) = inspection.page(rows, |row| row.settings.name.clone());
     let arns = rows.iter().map(|row| row.arn.clone()).collect();
@@ -54,7 +55,7 @@ pub(crate) fn selected_destination(call: AdminCall<'_>) -> Result<Vec<String>, V
 fn find(inspection: &Inspection<'_>) -> Result<Option<Destination>, ViewError> {
     let scope = &inspection.scope;
     let key = row_prefix(scope.account, &scope.region) + inspection.name();
-    Ok(scope.broker.try_document(&key)?)
+    Ok(scope.broker.catalog().try_document(&key)?)
 }
 
 pub(crate) async fn show(inspection: &Inspection<'_>) -> Result<ApiDestination, ViewError> {

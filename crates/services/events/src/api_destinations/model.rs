@@ -76,6 +76,7 @@ impl<T: Settings> Row<T> {
     pub(crate) fn find(broker: &Broker, text: &str) -> Option<Self> {
         let arn = Arn::parse(text)?;
         broker
+            .catalog()
             .document::<Self>(
                 &(row_prefix(arn.account, &arn.region) + arn.resource.split('/').nth(1)?),
             )

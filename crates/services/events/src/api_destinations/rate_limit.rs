@@ -41,7 +41,7 @@ impl StartTimes {
 /// Handles the reservations of all nodes for the destinations that this node owns.
 pub(crate) fn serve(broker: &Broker) {
     let times = Mutex::new(StartTimes::default());
-    broker.set_owner_handler(
+    broker.peers().set_owner_handler(
         OwnerKind::RateLimits,
         Arc::new(move |request| {
             let mut times = times.lock().unwrap_or_else(PoisonError::into_inner);
@@ -60,9 +60,10 @@ pub(super) async fn acquire(
 ) -> Result<(), DeliveryError> {
     let request = serde_json::to_vec(&(&destination.arn, destination.rate())).unwrap_or_default();
     let response = broker
+        .peers()
         .call_owner(
             OwnerKind::RateLimits,
-            broker.owner_partition(&destination.arn),
+            broker.peers().owner_partition(&destination.arn),
             request.into(),
             RPC_TIMEOUT,
         )

@@ -26,7 +26,7 @@ pub(crate) struct FailedDelivery {
 
 /// The target's queue in the local catalog.
 pub(crate) fn find(broker: &Broker, account: AccountId, target_uuid: &str) -> Option<Arc<Queue>> {
-    broker.find_local_queue(&key(account, target_uuid)?)
+    broker.queues().find_local(&key(account, target_uuid)?)
 }
 
 fn key(account: AccountId, target_uuid: &str) -> Option<(AccountId, Region, QueueName)> {
@@ -77,12 +77,12 @@ pub(crate) async fn delete_if_orphaned(
     }) {
         return Ok(());
     }
-    let counts = broker.counts(queue).await?;
+    let counts = broker.queues().counts(queue).await?;
     broker.count_dropped(
         SERVICE,
         arn,
         DropReason::Rejected,
         counts.ready + counts.in_flight + counts.delayed,
     );
-    broker.delete_queue(queue).await.map(drop)
+    broker.queues().delete(queue).await.map(drop)
 }

@@ -32,7 +32,9 @@ impl Rows {
     fn read(broker: &Broker, key: &BusKey) -> Option<Self> {
         Some(Self {
             bus: key.find(broker)?,
-            rules: broker.values(RuleRow::KIND, &key.rules_prefix(), None, usize::MAX),
+            rules: broker
+                .catalog()
+                .values(RuleRow::KIND, &key.rules_prefix(), None, usize::MAX),
         })
     }
 
@@ -87,7 +89,7 @@ impl RuleCache {
     /// A bus in the local catalog.
     pub(crate) async fn bus(&self, host: &Host, key: &BusKey) -> Option<Arc<CompiledBus>> {
         // Read the generation before the rows, so that a concurrent change causes another comparison.
-        let generation = host.broker().catalog_generation();
+        let generation = host.broker().catalog().generation();
         if let Some(cached) = self
             .cached(key)
             .filter(|cached| cached.generation == generation)
@@ -115,7 +117,7 @@ impl RuleCache {
     /// A rule in the local catalog.
     pub(crate) fn rule(&self, broker: &Broker, key: &RuleKey) -> Option<Arc<CompiledRule>> {
         let name = key.row_name();
-        let (stored, _) = broker.value(RuleRow::KIND, &name)?;
+        let (stored, _) = broker.catalog().value(RuleRow::KIND, &name)?;
         self.compile_rule(name, stored)
     }
 
@@ -197,6 +199,7 @@ impl RuleCache {
         drop(state);
         let is_outdated = |rule: &Arc<CompiledRule>| {
             broker
+                .catalog()
                 .value(RuleRow::KIND, &rule.key.row_name())
                 .is_none_or(|(stored, _)| !is_same_row(&stored, &rule.stored))
         };

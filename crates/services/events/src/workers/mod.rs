@@ -48,7 +48,10 @@ impl Routes for Schedules {
     const NAME: &'static str = "schedule";
 
     fn keys(&self, changes: &CatalogChanges) -> Vec<String> {
-        self.0.broker().changed_values(changes, RuleRow::KIND)
+        self.0
+            .broker()
+            .catalog()
+            .changed_values(changes, RuleRow::KIND)
     }
 
     fn load(&self, name: &String, rows: &mut RowReader<'_>) -> Result<Option<u64>, RouteError> {
@@ -83,13 +86,15 @@ impl Routes for RetryQueues {
     const NAME: &'static str = "event-retries";
 
     fn keys(&self, changes: &CatalogChanges) -> Vec<u64> {
-        (self.0.broker()).changed_queues(changes, &|region| region == EVENT_RETRIES_REGION)
+        (self.0.broker())
+            .catalog()
+            .changed_queues(changes, &|region| region == EVENT_RETRIES_REGION)
     }
 
     fn load(&self, id: &u64, rows: &mut RowReader<'_>) -> Result<Option<Self::Config>, RouteError> {
         rows.track(RowKey::Id(*id));
         let mut target = || {
-            let queue = rows.broker.queue(ResourceId(*id))?;
+            let queue = rows.broker.queues().get(ResourceId(*id))?;
             rows.leads(*queue.partitions.first()?).then_some(())?;
             let key = RuleKey::from_arn(queue.attributes.get(RULE_ARN_ATTRIBUTE)?)?;
             rows.track(RowKey::value(RuleRow::KIND, &key.row_name()));
@@ -104,7 +109,7 @@ impl Routes for RetryQueues {
     }
 
     async fn run(&self, id: u64, _: Self::Config, watch: RouteWatch<Self::Config>) {
-        if let Some(queue) = self.0.broker().queue(ResourceId(id)) {
+        if let Some(queue) = self.0.broker().queues().get(ResourceId(id)) {
             retry::run(Arc::clone(&self.0), Arc::clone(&self.1), watch, queue).await;
         }
     }
@@ -121,7 +126,7 @@ async fn flush_and_prune(host: &Host, dispatcher: &Dispatcher) -> Infallible {
 async fn clean_up_periodically(broker: &Broker) -> Infallible {
     loop {
         sleep(CLEANUP_INTERVAL).await;
-        if broker.is_leader_of(PartitionId::CATALOG)
+        if broker.queues().is_leader_of(PartitionId::CATALOG)
             && let Err(error) = clean_up(broker).await
         {
             debug!(%error, "failed to delete the state of removed rules and targets");
@@ -130,12 +135,14 @@ async fn clean_up_periodically(broker: &Broker) -> Infallible {
 }
 
 async fn clean_up(broker: &Broker) -> Result<(), RouteError> {
-    let ids = broker.changed_queues(&CatalogChanges::All, &|region| {
-        region == EVENT_RETRIES_REGION
-    });
+    let ids = broker
+        .catalog()
+        .changed_queues(&CatalogChanges::All, &|region| {
+            region == EVENT_RETRIES_REGION
+        });
     for queue in ids
         .into_iter()
-        .filter_map(|id| broker.queue(ResourceId(id)))
+        .filter_map(|id| broker.queues().get(ResourceId(id)))
     {
         retry_queue::delete_if_orphaned(broker, &queue).await?;
     }

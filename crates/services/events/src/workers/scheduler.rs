@@ -99,7 +99,7 @@ async fn fire_if_due(
 ) -> Result<u64, RouteError> {
     let (broker, name) = (host.broker(), key.row_name());
     dispatcher.rules.confirm(broker).await?;
-    let stored = broker.get_shared(KIND, &name).await?;
+    let stored = broker.shared_store().get(KIND, &name).await?;
     let Some(rule) = dispatcher.rules.rule(broker, key) else {
         return Ok(u64::MAX);
     };
@@ -141,7 +141,8 @@ async fn fire_if_due(
     };
     let claim = Bytes::from(claim.encode_to_vec());
     match broker
-        .put_shared(KIND, &name, claim.clone(), &unchanged)
+        .shared_store()
+        .put(KIND, &name, claim.clone(), &unchanged)
         .await?
     {
         PutResult::Done => {}
@@ -159,7 +160,8 @@ async fn fire_if_due(
     // Retry until the completion is stored. Otherwise the claim would expire, and the occurrence would be delivered
     // again.
     while broker
-        .put_shared(KIND, &name, completed.encode_to_vec().into(), &claim)
+        .shared_store()
+        .put(KIND, &name, completed.encode_to_vec().into(), &claim)
         .await
         .is_err()
     {
@@ -203,7 +205,11 @@ async fn drop_expired(
         "dropped occurrences of a schedule that were missed by more than MaximumEventAgeInSeconds"
     );
     let (name, progress) = (rule.key.row_name(), progress.encode_to_vec().into());
-    match broker.put_shared(KIND, &name, progress, unchanged).await? {
+    match broker
+        .shared_store()
+        .put(KIND, &name, progress, unchanged)
+        .await?
+    {
         PutResult::Done | PutResult::Changed => Ok(true),
         PutResult::Full => Err(RouteError::DiskFull),
     }
@@ -256,7 +262,8 @@ pub(super) async fn delete_orphaned_progress(broker: &Broker) -> Result<(), Rout
     let mut after: Option<String> = None;
     loop {
         let page = broker
-            .list_shared(KIND, after.as_deref(), CLEANUP_PAGE_ROWS)
+            .shared_store()
+            .list(KIND, after.as_deref(), CLEANUP_PAGE_ROWS)
             .await?;
         if page.is_empty() {
             return Ok(());
@@ -264,7 +271,7 @@ pub(super) async fn delete_orphaned_progress(broker: &Broker) -> Result<(), Rout
         broker.catch_up_catalog().await?;
         for (name, _) in page {
             if RuleKey::from_row_name(&name).is_none_or(|key| key.find(broker).is_none()) {
-                broker.remove_shared(KIND, &name).await?;
+                broker.shared_store().remove(KIND, &name).await?;
             }
             after = Some(name);
         }

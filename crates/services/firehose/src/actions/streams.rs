@@ -77,8 +77,11 @@ pub(super) async fn create(
         denied_buckets,
         ..DeliveryStream::default()
     };
-    if (call.broker).has_at_least_values(STREAM_KIND, &format!("{account}/{region}/"), STREAMS_MAX)
-    {
+    if (call.broker).catalog().has_at_least_values(
+        STREAM_KIND,
+        &format!("{account}/{region}/"),
+        STREAMS_MAX,
+    ) {
         let message =
             format!("An account can have at most {STREAMS_MAX} delivery streams in a region.");
         return Err(ErrorKind::LimitExceeded.error(message).into());
@@ -111,7 +114,8 @@ async fn open_source(
     {
         stream = call
             .broker
-            .find_stream(arn.account, &arn.region, name)
+            .streams()
+            .find(arn.account, &arn.region, name)
             .await?;
     }
     let stream = stream
@@ -145,7 +149,7 @@ pub(super) async fn update_destination(
             .await?;
     }
     // Changing the destination gives access to the source stream's records, so it requires permission to read them.
-    if let Some(stream) = source.and_then(|source| call.broker.stream_by_id(source.stream)) {
+    if let Some(stream) = source.and_then(|source| call.broker.streams().get(source.stream)) {
         call.authorize_source(&stream)?;
     }
     let expected = &input.current_delivery_stream_version_id;
@@ -183,7 +187,7 @@ pub(super) async fn delete(
     call.change(|_| Ok(None)).await?;
     if let Some(buffer) = find_buffer(call.broker, &call.key, &row.buffer).await? {
         // The result is ignored, because a concurrent request may have deleted the buffer already.
-        let _ = call.broker.delete_stream(&buffer).await?;
+        let _ = call.broker.streams().delete(&buffer).await?;
     }
     Ok(Default::default())
 }

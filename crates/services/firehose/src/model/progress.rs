@@ -177,7 +177,7 @@ impl Progress {
     ) -> Result<bool, String> {
         let broker = &broker.with_quota_mode(QuotaMode::Reserve);
         let write = row_write(PROGRESS_KIND, stream_key, Some(self), Some(version));
-        match broker.set_values(vec![write]).await.map_err(|error| error.to_string())? {
+        match broker.catalog().set_values(vec![write]).await.map_err(|error| error.to_string())? {
             Ok(()) => Ok(true),
             Err(CatalogError::Changed) => Ok(false),
             Err(_) => Err("failed to store the delivery stream's progress because the cluster's metadata catalog is full: delete unused resources, or shorten its configuration".to_owned()),

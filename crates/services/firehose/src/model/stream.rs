@@ -170,7 +170,10 @@ impl KinesisSource {
         let started_ms = broker.now_ms();
         let mut starts = BTreeMap::new();
         for shard in stream.shards() {
-            starts.insert(shard.number, broker.shard_ends(shard, None).await?.next);
+            starts.insert(
+                shard.number,
+                broker.streams().shard_ends(shard, None).await?.next,
+            );
         }
         Ok(Self {
             arn,
@@ -249,7 +252,7 @@ impl DeliveryStream {
             if after.is_none() || before.is_none() {
                 writes.push(row_write::<()>(PROGRESS_KIND, key, None, None));
             }
-            match broker.set_values(writes).await? {
+            match broker.catalog().set_values(writes).await? {
                 Ok(()) => return Ok(after),
                 Err(CatalogError::Changed) => {}
                 Err(_) => return Err(ChangeError::CatalogFull),
@@ -273,6 +276,7 @@ pub(super) fn read_row<T: DeserializeOwned>(
 ) -> (Option<T>, u64) {
     let name = key.to_string();
     broker
+        .catalog()
         .value(kind, &name)
         .map_or((None, 0), |(value, version)| {
             (decode(&name, &value), version)
@@ -297,7 +301,9 @@ fn scan(broker: &Broker, prefix: &str) -> Vec<(String, Bytes)> {
     let mut rows: Vec<(String, Bytes)> = Vec::new();
     loop {
         let after = rows.last().map(|(name, _)| name.as_str());
-        let page = broker.values(STREAM_KIND, prefix, after, SCAN_PAGE_ROWS);
+        let page = broker
+            .catalog()
+            .values(STREAM_KIND, prefix, after, SCAN_PAGE_ROWS);
         let is_last = page.len() < SCAN_PAGE_ROWS;
         rows.extend(page);
         if is_last {

@@ -127,6 +127,7 @@ impl Conversion {
             (&self.database, &self.table, self.table(stream_key).region);
         let name = format!("{}/{region}/{database}/{table}", stream_key.account);
         let (row, _) = broker
+            .catalog()
             .value(GLUE_TABLE_KIND, &name.to_lowercase())
             .ok_or_else(|| {
                 format!(

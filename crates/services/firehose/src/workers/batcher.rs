@@ -47,7 +47,7 @@ impl Flush {
         seen.mark_unchanged();
         let mut until = BTreeMap::new();
         for shard in source.stream.shards() {
-            let ends = broker.shard_ends(shard, None).await;
+            let ends = broker.streams().shard_ends(shard, None).await;
             until.insert(shard.number, ends.map_err(|error| error.to_string())?.next);
         }
         self.requests = seen;
@@ -92,7 +92,7 @@ pub(super) async fn wait_for_batch(
     // A shard whose tiered object is unreadable is skipped until the next batch, so that it does not block other shards
     // until their records expire.
     let mut unreadable: BTreeMap<u32, String> = BTreeMap::new();
-    let mut watch = broker.watch_stream(source.stream.row.stream);
+    let mut watch = broker.streams().watch(source.stream.row.stream);
     let idle_until = Instant::now() + FIRST_RECORD_WAIT_MAX;
     loop {
         flush.start(broker, source).await?;

@@ -49,7 +49,7 @@ impl Routes for DeliveryStreams {
     const NAME: &'static str = "delivery-stream";
 
     fn keys(&self, changes: &CatalogChanges) -> Vec<StreamKey> {
-        let names = self.0.broker.changed_values(changes, STREAM_KIND);
+        let names = self.0.broker.catalog().changed_values(changes, STREAM_KIND);
         names
             .iter()
             .filter_map(|name| StreamKey::parse(name))

@@ -34,13 +34,14 @@ impl Source {
             }));
         };
         // Idle readers share one copy of the row. An outdated copy could lack a shard of the sealed batch.
-        let version = broker.row_version(&RowKey::Id(source.stream));
+        let version = broker.catalog().row_version(&RowKey::Id(source.stream));
         let shared = broker
-            .watch_stream(source.stream)
+            .streams()
+            .watch(source.stream)
             .read(|view| view.stream.clone());
         let stream = shared
             .filter(|stream| Some(stream.row.version) == version)
-            .or_else(|| broker.stream_by_id(source.stream));
+            .or_else(|| broker.streams().get(source.stream));
         let stream =
             stream.ok_or_else(|| format!("the source stream {} was deleted", source.arn))?;
         Ok(Some(Self {

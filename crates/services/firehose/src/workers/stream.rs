@@ -378,7 +378,7 @@ impl Worker<'_> {
         progress: &Progress,
     ) -> Result<(), String> {
         if let (Some(source), Some(sealed)) = (&row.source, &progress.sealed)
-            && self.context.broker.stream_by_id(source.stream).is_none()
+            && self.context.broker.streams().get(source.stream).is_none()
         {
             let checkpoint = &sealed.checkpoint;
             let total = match checkpoint.counts.values().sum() {

@@ -18,7 +18,8 @@ pub(super) async fn describe_limits(
     cx.broker.catch_up_catalog().await?;
     let counts = cx
         .broker
-        .stream_counts(cx.caller.account, &cx.caller.region);
+        .streams()
+        .counts(cx.caller.account, &cx.caller.region);
     let count = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);
     Ok(DescribeLimitsResponse {
         shard_limit: SHARDS_MAX,

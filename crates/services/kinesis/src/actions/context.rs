@@ -102,7 +102,7 @@ impl Context<'_> {
         reference: Option<&StreamReference<'_>>,
     ) -> Result<Arc<Stream>, Failure> {
         self.broker.catch_up_catalog().await?;
-        let stream = self.broker.stream_by_id(number);
+        let stream = self.broker.streams().get(number);
         let stream = stream.filter(|stream| stream.region == self.caller.region);
         let Some(stream) = stream else {
             return Err(KinesisError::stream_not_found(name, self.caller.account).into());
@@ -171,7 +171,7 @@ impl Context<'_> {
             Some(arn) => arn.account,
             None => self.caller.account,
         };
-        let found = self.broker.find_stream(owner, region, reference.name);
+        let found = self.broker.streams().find(owner, region, reference.name);
         Ok(found.await?)
     }
 
@@ -200,14 +200,15 @@ impl Context<'_> {
             let changed = match edit(&before)? {
                 Edit::Nothing => return Ok((before.clone(), before)),
                 Edit::Row(row) if *row == before.row => return Ok((before.clone(), before)),
-                Edit::Row(row) => self.broker.change_stream(*row).await?,
-                Edit::Reshard(step) => self.broker.reshard(&before, step).await?,
+                Edit::Row(row) => self.broker.streams().change(*row).await?,
+                Edit::Reshard(step) => self.broker.streams().reshard(&before, step).await?,
                 Edit::ShardCount(target_count) => {
                     self.broker
+                        .streams()
                         .update_shard_count(&before, target_count)
                         .await?
                 }
-                Edit::Delete => self.broker.delete_stream(&before).await?,
+                Edit::Delete => self.broker.streams().delete(&before).await?,
             };
             match changed {
                 Ok(after) => return Ok((before, after)),

@@ -27,10 +27,16 @@ pub(super) async fn call(cx: &Context<'_>, request: CreateStreamRequest) -> Resu
         _ => ON_DEMAND_SHARDS,
     };
     cx.broker.catch_up_catalog().await?;
-    if cx.broker.find_stream(owner, region, &name).await?.is_some() {
+    if cx
+        .broker
+        .streams()
+        .find(owner, region, &name)
+        .await?
+        .is_some()
+    {
         return Err(KinesisError::stream_exists(&name, owner).into());
     }
-    let counts = cx.broker.stream_counts(owner, region);
+    let counts = cx.broker.streams().counts(owner, region);
     account::check_shard_limit(cx.caller, counts, shards)?;
     if on_demand {
         check_on_demand_limit(counts)?;
@@ -53,7 +59,7 @@ pub(super) async fn call(cx: &Context<'_>, request: CreateStreamRequest) -> Resu
         distribution: request.record_distribution_strategy.unwrap_or_default(),
         ..StreamRow::default()
     };
-    match cx.broker.create_stream(row, shards).await? {
+    match cx.broker.streams().create(row, shards).await? {
         Ok(_) => Ok(Empty {}),
         Err(error) => Err(errors::from_catalog_error(error, &name, owner)),
     }

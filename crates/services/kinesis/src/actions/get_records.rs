@@ -46,10 +46,14 @@ pub(super) async fn call(
     let is_view = cx.delivery_stream(&reference_to(&arn)).is_some();
     let bytes_max = RECORDS_BYTES_MAX / if is_view { view::GROWTH_MAX } else { 1 };
     let read = if stream.row.limited {
-        let read = broker.read_shard_within_limits(shard, from, records_max, bytes_max);
+        let read = broker
+            .streams()
+            .read_shard_within_limits(shard, from, records_max, bytes_max);
         read.await
     } else {
-        let read = broker.read_shard(shard, from, records_max, bytes_max);
+        let read = broker
+            .streams()
+            .read_shard(shard, from, records_max, bytes_max);
         read.await
     };
     let mut read = read.map_err(|error| errors::from_route_error(error, &stream))?;

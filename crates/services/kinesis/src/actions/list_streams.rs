@@ -28,7 +28,8 @@ pub(super) async fn call(
     let (account, region) = (cx.caller.account, &cx.caller.region);
     let found = cx
         .broker
-        .streams(account, region, after.as_deref(), max + 1);
+        .streams()
+        .list(account, region, after.as_deref(), max + 1);
     let (page, has_more_streams) = pages::take_page(found.into_iter(), max);
     let last = page.last().filter(|_| has_more_streams);
     let next_token = last.map(|last| pages::token(cx, Kind::Streams, &[], &last.row.name));

@@ -37,7 +37,11 @@ pub(super) async fn call(
     let hash = record.hash;
     let mut records = vec![record];
     let spans = trace::sample(cx, &stream, &mut records);
-    let put = cx.broker.put_records_compressed(&stream, records).await;
+    let put = cx
+        .broker
+        .streams()
+        .put_records_compressed(&stream, records)
+        .await;
     let put = put.map_err(|error| errors::from_route_error(error, &stream))?;
     trace::record_accepted(cx, &stream, spans, &put);
     match put.first() {

@@ -34,7 +34,11 @@ pub(super) async fn call(
         .await?;
     let hashes: Vec<u128> = records.iter().map(|record| record.hash).collect();
     let spans = trace::sample(cx, &stream, &mut records);
-    let puts = cx.broker.put_records_compressed(&stream, records).await;
+    let puts = cx
+        .broker
+        .streams()
+        .put_records_compressed(&stream, records)
+        .await;
     let puts = puts.map_err(|error| errors::from_route_error(error, &stream))?;
     trace::record_accepted(cx, &stream, spans, &puts);
     let entry = |(put, hash): (RecordOutcome, u128)| match put {

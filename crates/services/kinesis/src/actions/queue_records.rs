@@ -83,7 +83,7 @@ async fn receive_from(
         wait_ms: ms(times.0.unwrap_or(i64::from(STREAM_QUEUE_WAIT_SECS_DEFAULT))),
     };
     let authorize = |caller: &Caller| {
-        if let Some(queue) = cx.broker.stream_queue(queue.row().queue) {
+        if let Some(queue) = cx.broker.stream_queues().get(queue.row().queue) {
             let (cx, row) = (Context { caller, ..*cx }, queue.row());
             let found = Some((row.policy.as_str(), &row.tags));
             check_access(&cx, PolicyTarget::Queue, arn, arn.account, found)?;
@@ -143,7 +143,7 @@ async fn long_poll(
     }
     tokio::select! {
         biased;
-        received = cx.broker.receive_from_stream(queue, source, options) => received,
+        received = cx.broker.stream_queues().receive(queue, source, options) => received,
         () = cx.host.process.drained(), if !cx.host.process.is_draining() => Ok(GuardedReceive::default()),
     }
 }
@@ -162,7 +162,7 @@ fn record(
         Some(levada_host::sequence_number(shard, message.record.position))
     };
     // A shard that was opened during the long poll is missing from `queue`, so fall back to the current catalog row.
-    let now = || find(&cx.broker.stream_queue(queue.row().queue)?);
+    let now = || find(&cx.broker.stream_queues().get(queue.row().queue)?);
     let number = find(queue)
         .filter(|number| number.opened_secs != 0)
         .or_else(now)?;
@@ -261,7 +261,8 @@ async fn acknowledge_in(
     let batch = BatchEntries::new(cx, &queue, source, handles(entries));
     let results = cx
         .broker
-        .acknowledge_in_stream(&queue, source, &batch.receipts)
+        .stream_queues()
+        .acknowledge(&queue, source, &batch.receipts)
         .await
         .map_err(|error| from_route_error(error, arn))?;
     Ok(batch.into_response(results.into_iter().map(delete_outcome)))
@@ -276,7 +277,8 @@ pub(super) async fn restore(
     let batch = BatchEntries::new(cx, &queue, RecordSet::Dead, handles(request.entries));
     let results = cx
         .broker
-        .restore_in_stream(&queue, &batch.receipts)
+        .stream_queues()
+        .restore(&queue, &batch.receipts)
         .await
         .map_err(|error| from_route_error(error, &arn))?;
     Ok(batch.into_response(results.into_iter().map(delete_outcome)))
@@ -318,7 +320,8 @@ async fn change_visibility_in(
         .collect();
     let results = cx
         .broker
-        .change_stream_visibility(&queue, source, &changes)
+        .stream_queues()
+        .change_visibility(&queue, source, &changes)
         .await
         .map_err(|error| from_route_error(error, arn))?;
     Ok(batch.into_response(results.into_iter().map(visibility_outcome)))

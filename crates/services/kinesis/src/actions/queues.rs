@@ -149,9 +149,10 @@ pub(super) async fn list(
         })
     };
     let max = pages::size(request.max_results, PAGE_SIZE_MAX);
-    let found = cx
-        .broker
-        .stream_queues(account, region, after.as_deref(), max + 1, is_listed);
+    let found =
+        cx.broker
+            .stream_queues()
+            .list(account, region, after.as_deref(), max + 1, is_listed);
     let (page, has_more) = pages::take_page(found.into_iter(), max);
     let last = page.last().filter(|_| has_more);
     Ok(ListQueuesResponse {
@@ -188,7 +189,8 @@ pub(super) async fn current(
     arn: &StreamQueueArn,
 ) -> Result<StreamQueue, Failure> {
     cx.broker.catch_up_catalog().await?;
-    let found = parse_queue_number(cx, arn).and_then(|number| cx.broker.stream_queue(number));
+    let found =
+        parse_queue_number(cx, arn).and_then(|number| cx.broker.stream_queues().get(number));
     Ok(authorize_queue(cx, arn, found)?)
 }
 
@@ -208,7 +210,7 @@ fn authorize_queue(
 /// Finds a queue that can be received from. Fails while it is being created or deleted.
 pub(super) async fn usable(cx: &Context<'_>, arn: &StreamQueueArn) -> Result<StreamQueue, Failure> {
     let mut found = match parse_queue_number(cx, arn) {
-        Some(number) => cx.broker.find_stream_queue(number).await?,
+        Some(number) => cx.broker.stream_queues().find(number).await?,
         None => None,
     };
     if authorize_queue(cx, arn, found.clone()).is_err() {

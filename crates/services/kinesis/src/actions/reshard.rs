@@ -34,7 +34,7 @@ pub(super) async fn split(cx: &Context<'_>, request: SplitShardRequest) -> Resul
                 last.saturating_sub(1),
             )));
         }
-        let counts = cx.broker.stream_counts(stream.account, &stream.region);
+        let counts = cx.broker.streams().counts(stream.account, &stream.region);
         account::check_shard_limit(cx.caller, counts, 1)?;
         Ok(Edit::Reshard(Resharding::Split(shard.number, at)))
     };
@@ -85,7 +85,7 @@ pub(super) async fn update_shard_count(
         let current = open_shard_count(stream);
         check_target_shard_count(current, target)?;
         if target > current {
-            let counts = cx.broker.stream_counts(stream.account, &stream.region);
+            let counts = cx.broker.streams().counts(stream.account, &stream.region);
             account::check_shard_limit(cx.caller, counts, target - current)?;
         }
         Ok(Edit::ShardCount(target))

@@ -81,7 +81,7 @@ pub(super) async fn children_at_end(
         // The local catalog may be stale, or the stream was looked up before the children were opened.
         cx.broker.catch_up_catalog().await?;
         let (account, region) = (stream.account, &stream.region);
-        let now = cx.broker.find_stream(account, region, &stream.row.name);
+        let now = cx.broker.streams().find(account, region, &stream.row.name);
         if let Some(now) = now.await?
             && now.row.stream == stream.row.stream
         {

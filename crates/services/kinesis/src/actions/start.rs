@@ -48,11 +48,23 @@ pub(super) async fn position_of(
             shard.resume_position(number.position.saturating_add(1), number.epoch)
         }
         Position::TrimHorizon => 0,
-        Position::Latest => cx.broker.shard_ends(shard, None).await.map_err(fail)?.next,
+        Position::Latest => {
+            cx.broker
+                .streams()
+                .shard_ends(shard, None)
+                .await
+                .map_err(fail)?
+                .next
+        }
         Position::AtTimestamp(time) => {
             let at = Timestamp::from(time);
             check_not_in_future(at, cx.host.now_ms())?;
-            let ends = cx.broker.shard_ends(shard, Some(at)).await.map_err(fail)?;
+            let ends = cx
+                .broker
+                .streams()
+                .shard_ends(shard, Some(at))
+                .await
+                .map_err(fail)?;
             ends.since
         }
     })

@@ -67,7 +67,7 @@ pub(super) async fn call(
         consumer: consumer.name.clone(),
         shard: shard.number,
     };
-    let ended = cx.broker.start_subscription(key).await;
+    let ended = cx.broker.streams().start_subscription(key).await;
     let ended = ended.map_err(|error| {
         let (kind, message) = match error {
             SubscribeError::TooSoon => (
@@ -118,7 +118,7 @@ fn until_revoked(cx: &Context<'_>, arn: ConsumerArn, stream: u64) -> BoxFuture<'
                 is_permitted: false,
             };
             // The subscription itself reports a deleted stream or consumer.
-            let Some(stream) = cx.broker.stream_by_id(stream) else {
+            let Some(stream) = cx.broker.streams().get(stream) else {
                 return Ok(());
             };
             let Ok(consumer) = consumers::find_by_arn(&stream, &arn) else {
@@ -231,7 +231,7 @@ impl Subscription {
         let until = Instant::now() + EVENT_INTERVAL;
         loop {
             let wait = until.saturating_duration_since(Instant::now());
-            let read = self.broker.await_shard(
+            let read = self.broker.streams().await_shard(
                 &self.shard,
                 self.next,
                 EVENT_RECORDS_MAX,
@@ -327,7 +327,7 @@ impl Subscription {
         let (account, region) = (self.stream.account, &self.stream.region);
         let name = &self.stream.row.name;
         // If the stream can't be looked up now, the next event checks again.
-        if let Ok(found) = self.broker.find_stream(account, region, name).await {
+        if let Ok(found) = self.broker.streams().find(account, region, name).await {
             let found = found.filter(|found| found.row.stream == self.stream.row.stream);
             let missing_shard =
                 || errors::no_such_shard(u64::from(self.shard.number), &self.stream);

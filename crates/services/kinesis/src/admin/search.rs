@@ -21,7 +21,8 @@ pub(super) fn find(scope: &Scope, request: &Request) -> Result<Arc<Stream>, View
     let name = request.name()?;
     let stream = scope
         .broker
-        .find_local_stream(scope.account, &scope.region, name);
+        .streams()
+        .find_local(scope.account, &scope.region, name);
     stream.ok_or_else(|| scope.missing("stream", name))
 }
 
@@ -39,7 +40,7 @@ pub(super) async fn step(
     let broker = call.host.broker();
     let mut search = Search::new(request, broker.now_ms())?;
     if request.after.is_none() {
-        let shards = broker.inspect_shards(stream).await.into_iter();
+        let shards = broker.streams().inspect_shards(stream).await.into_iter();
         search.step.total = shards
             .map(|(_, ends)| ends.map(|ends| ends.next.saturating_sub(ends.horizon)))
             .sum();
@@ -49,7 +50,7 @@ pub(super) async fn step(
             continue;
         }
         // Without a fixed end, the search would follow a busy shard indefinitely.
-        let end = broker.shard_ends(shard, None).await?.next;
+        let end = broker.streams().shard_ends(shard, None).await?.next;
         while let Some(from) = search.position_in(shard.number).filter(|from| *from < end) {
             if search.is_overdue(broker.now_ms()) {
                 return Ok(search.pause());
@@ -58,6 +59,7 @@ pub(super) async fn step(
                 .await
                 .map_err(|_| RouteError::Overloaded)?;
             let read = broker
+                .streams()
                 .read_shard_current(shard, from, READ_RECORDS_MAX, READ_BYTES_MAX)
                 .await?;
             if read.records.is_empty() {

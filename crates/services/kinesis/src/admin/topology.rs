@@ -45,7 +45,12 @@ async fn node(broker: &Broker, stream: &Stream) -> Node {
         "arn:{}:kinesis:{region}:{account}:stream/{name}",
         region.partition()
     );
-    let shards = join_all(stream.shards().map(|shard| broker.shard_ends(shard, None))).await;
+    let shards = join_all(
+        stream
+            .shards()
+            .map(|shard| broker.streams().shard_ends(shard, None)),
+    )
+    .await;
     Node {
         accepted: shards
             .into_iter()

@@ -228,7 +228,8 @@ impl ResourceType for Stream {
         let stream = cx
             .host
             .broker()
-            .find_stream(cx.account, cx.region, &physical.id)
+            .streams()
+            .find(cx.account, cx.region, &physical.id)
             .await?;
         Ok(stream.map(|_| physical))
     }

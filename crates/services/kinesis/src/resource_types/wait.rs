@@ -24,8 +24,8 @@ pub(super) async fn wait_until_stable(
     );
     broker.catch_up_catalog().await?;
     loop {
-        let generation = broker.catalog_generation();
-        let stream = broker.find_stream(cx.account, cx.region, name).await?;
+        let generation = broker.catalog().generation();
+        let stream = broker.streams().find(cx.account, cx.region, name).await?;
         let stream = stream.ok_or_else(|| KinesisError::stream_not_found(name, cx.account))?;
         let row = &stream.row;
         if row.status() == StreamStatus::Active
@@ -37,7 +37,7 @@ pub(super) async fn wait_until_stable(
         {
             return Ok(stream);
         }
-        let changed = tokio::time::timeout_at(deadline, broker.catalog_changed(generation));
+        let changed = tokio::time::timeout_at(deadline, broker.catalog().changed(generation));
         changed.await.map_err(|_| RouteError::Unavailable)?;
     }
 }

@@ -116,7 +116,7 @@ impl<'a> Call<'a> {
     }
 
     pub(super) async fn find<T: Document>(&self, row: &str) -> Result<Option<T>, Failure> {
-        Ok(lookup(self.broker, || self.broker.document(row)).await?)
+        Ok(lookup(self.broker, || self.broker.catalog().document(row)).await?)
     }
 
     pub(super) async fn find_function(
@@ -162,6 +162,7 @@ impl<'a> Call<'a> {
             Ok((value.clone(), value))
         };
         self.broker
+            .catalog()
             .change_document(row, change)
             .await
             .map_err(write_failure)
@@ -175,6 +176,7 @@ impl<'a> Call<'a> {
     ) -> Result<Option<T>, Failure> {
         let change = |previous| Ok((value.cloned(), previous));
         self.broker
+            .catalog()
             .change_document(row, change)
             .await
             .map_err(write_failure)

@@ -87,7 +87,10 @@ pub(super) async fn create(
 /// Stores a new function, or completes one that a supervisor has registered.
 async fn insert(call: &Call<'_>, key: &ResourceKey, function: &Function) -> Result<(), Failure> {
     let prefix = call.key("").to_string();
-    let is_full = (call.broker).has_at_least_values(Function::KIND, &prefix, FUNCTIONS_MAX);
+    let is_full =
+        (call.broker)
+            .catalog()
+            .has_at_least_values(Function::KIND, &prefix, FUNCTIONS_MAX);
     call.write::<Function>(key.to_string(), &|row| {
         *row = Some(match row.take() {
             Some(registered) if registered.code_sha256.is_empty() => Function {

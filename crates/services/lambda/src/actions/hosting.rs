@@ -47,7 +47,7 @@ pub(super) async fn list(
         return Ok(HostedFunctionList::default());
     }
     let (mut feed, deadline) = (
-        call.broker.catalog_change_feed(),
+        call.broker.catalog().change_feed(),
         Instant::now() + POLL_TIMEOUT,
     );
     loop {
@@ -59,7 +59,10 @@ pub(super) async fn list(
             // Functions must keep running even if the catalog is full.
             let broker = call.broker.with_quota_mode(QuotaMode::Exempt);
             let renew = |_| Ok::<_, Failure>((Some(lease.clone()), ()));
-            let _ = broker.change_document(account.to_string(), renew).await;
+            let _ = broker
+                .catalog()
+                .change_document(account.to_string(), renew)
+                .await;
         }
         let list = current_list(call);
         if list.digest != input.digest || Instant::now() >= deadline {
@@ -87,7 +90,10 @@ async fn account_changed(feed: &mut CatalogChangeFeed, account: AccountId) {
 
 fn current_list(call: &Call<'_>) -> HostedFunctionList {
     let account = call.caller.account.to_string();
-    let rows = call.broker.documents::<Function>(&format!("{account}/"));
+    let rows = call
+        .broker
+        .catalog()
+        .documents::<Function>(&format!("{account}/"));
     let summarize = |(row, function): (String, Function)| {
         let key = ResourceKey::parse(&row).filter(|_| function.code_bytes > 0)?;
         Some(HostedFunctionSummary {
@@ -176,7 +182,7 @@ fn layer_hash(call: &Call<'_>, function: &Function, arn: &str) -> Option<String>
                     .code_sha256,
             );
         };
-        let version: LayerVersion = call.broker.document(&layer.version_row(number))?;
+        let version: LayerVersion = call.broker.catalog().document(&layer.version_row(number))?;
         (version.code_bytes > 0).then_some(version.code_sha256)
     })
 }

@@ -286,13 +286,13 @@ async fn record_missing_hashes(
         Ok(())
     };
     let prefix = format!("{}/{}/", layer.account, layer.region);
-    for (row, function) in call.broker.documents::<Function>(&prefix) {
+    for (row, function) in call.broker.catalog().documents::<Function>(&prefix) {
         if lacks_hash(&function.settings) {
             call.update::<Function>(row, &|function| record(&mut function.settings))
                 .await?;
         }
     }
-    for (row, version) in call.broker.documents::<Version>(&prefix) {
+    for (row, version) in call.broker.catalog().documents::<Version>(&prefix) {
         if lacks_hash(&version.function.settings) {
             call.update::<Version>(row, &|version| record(&mut version.function.settings))
                 .await?;

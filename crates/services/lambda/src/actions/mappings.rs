@@ -59,7 +59,10 @@ impl Source {
             });
         }
         if let Ok(arn) = arn.parse::<QueueArn>() {
-            let queue = call.broker.find_queue(arn.account, &arn.region, &arn.name);
+            let queue = call
+                .broker
+                .queues()
+                .find(arn.account, &arn.region, &arn.name);
             let queue = queue
                 .await?
                 .ok_or_else(|| invalid(QUEUE_NOT_FOUND_MESSAGE))?;
@@ -76,7 +79,10 @@ impl Source {
             None => arn.parse().map_err(|_| invalid(UNRECOGNIZED_SOURCE))?,
         };
         call.host.options.check_region(&arn.region)?;
-        let stream = call.broker.find_stream(arn.account, &arn.region, &arn.name);
+        let stream = call
+            .broker
+            .streams()
+            .find(arn.account, &arn.region, &arn.name);
         let stream = stream
             .await?
             .ok_or_else(|| invalid(format!("Stream not found: {arn}")))?;
@@ -126,6 +132,7 @@ async fn authorized_mapping(call: &Call<'_>, key: &ResourceKey) -> Result<Mappin
     call.auth.resource(&key.arn_of(RESOURCE_TYPE))?;
     call.broker.catch_up_catalog().await?;
     call.broker
+        .catalog()
         .document(&key.to_string())
         .ok_or_else(resource_not_found)
 }
@@ -180,7 +187,10 @@ fn describe(
         Some(_) => "PROBLEM: Function call failed",
     };
     let result = (mapping.source != SourceKind::Queue).then(|| result.to_owned());
-    let function = call.broker.document::<Function>(&mapping.function);
+    let function = call
+        .broker
+        .catalog()
+        .document::<Function>(&mapping.function);
     let problem = function.and_then(|function| mapping_problem(call.host, &function, &mapping));
     EventSourceMappingConfiguration {
         event_source_mapping_arn: Some(call.key(&mapping.uuid).arn_of(RESOURCE_TYPE)),
@@ -342,6 +352,6 @@ pub(super) async fn delete(
     let key = call.key(&input.uuid);
     let mapping = authorized_mapping(call, &key).await?;
     call.replace::<Mapping>(key.to_string(), None).await?;
-    call.broker.remove_checkpoints(&mapping.uuid).await?;
+    call.broker.checkpoints().remove(&mapping.uuid).await?;
     Ok(describe(call, mapping, Some("Deleting"), None))
 }

@@ -108,7 +108,7 @@ impl ConfigTags {
             return format!("{version}:");
         }
         let broker = host.broker();
-        let generation = broker.catalog_generation();
+        let generation = broker.catalog().generation();
         if std::mem::replace(&mut self.generation, generation) != generation {
             self.by_version.clear();
         }

@@ -36,7 +36,7 @@ fn row_name(call: &Call<'_>, arn: &str) -> Option<String> {
 
 async fn find(call: &Call<'_>, arn: &str) -> Result<Option<SigningConfig>, Failure> {
     call.broker.catch_up_catalog().await?;
-    Ok(row_name(call, arn).and_then(|row| call.broker.document(&row)))
+    Ok(row_name(call, arn).and_then(|row| call.broker.catalog().document(&row)))
 }
 
 async fn authorized_config(call: &Call<'_>, arn: &str) -> Result<SigningConfig, Failure> {

@@ -54,7 +54,11 @@ pub(super) async fn publish_latest(
         function.last_version = version.number;
         Ok((Some(function.clone()), (function, version)))
     };
-    let allocated = call.broker.change_document(key.to_string(), allocate).await;
+    let allocated = call
+        .broker
+        .catalog()
+        .change_document(key.to_string(), allocate)
+        .await;
     let (function, version) = allocated.map_err(write_failure)?;
     call.replace(key.version_row(version.number), Some(&version))
         .await?;

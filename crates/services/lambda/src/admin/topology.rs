@@ -40,7 +40,9 @@ impl Topology for Functions {
 
 async fn graph(host: &Host, account: AccountId) -> Graph {
     let broker = host.broker();
-    let mut functions = broker.documents::<Function>(&format!("{account}/"));
+    let mut functions = broker
+        .catalog()
+        .documents::<Function>(&format!("{account}/"));
     functions.truncate(NODES_MAX);
     let mappings: Vec<Mapping> = rows_under(broker, &account);
     let mut graph = Graph::default();
@@ -79,7 +81,7 @@ async fn describe(
     if let Some(queue) = EventQueue::Pending.find(broker, &key)
         && let Some(sum) = total_counts(
             queue.id,
-            &broker.queue_stats(std::slice::from_ref(&queue)).await,
+            &broker.queues().stats(std::slice::from_ref(&queue)).await,
         )
     {
         node.backlog = Some(sum.counts.ready + sum.counts.in_flight + sum.counts.delayed);

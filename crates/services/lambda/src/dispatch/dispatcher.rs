@@ -117,7 +117,9 @@ impl Dispatcher {
                 }
             })
         });
-        broker.set_owner_handler(OwnerKind::Functions, handle_peer);
+        broker
+            .peers()
+            .set_owner_handler(OwnerKind::Functions, handle_peer);
         dispatcher
     }
 
@@ -145,7 +147,7 @@ impl Dispatcher {
     /// Applies the settings in the local catalog to a function's pool.
     pub(crate) fn configure_pool(&self, pool: &Pool, key: &str) {
         pool.maintain();
-        if let Some(function) = self.broker.document::<Function>(key) {
+        if let Some(function) = self.broker.catalog().document::<Function>(key) {
             pool.limit(function.reserved_concurrency.map(|max| max as usize));
         }
     }
@@ -191,7 +193,9 @@ impl Dispatcher {
 
     /// Whether this node owns the function.
     pub(crate) fn is_local(&self, key: &str) -> bool {
-        self.broker.is_leader_of(self.broker.owner_partition(key))
+        self.broker
+            .queues()
+            .is_leader_of(self.broker.peers().owner_partition(key))
     }
 
     /// Whether the local catalog is current enough to compute the configuration tag of a job for a worker of `group`. A
@@ -349,7 +353,7 @@ impl Dispatcher {
 
     /// Whether a function has uploaded code that neither a host nor a supervisor is expected to run.
     fn has_no_expected_worker(&self, key: &str) -> bool {
-        let function = self.broker.document::<Function>(key);
+        let function = self.broker.catalog().document::<Function>(key);
         // The node's own host has no lease while it is starting.
         let host = self.pools.host.get().and_then(Weak::upgrade);
         let hosted = host
@@ -406,7 +410,7 @@ pub(crate) async fn await_across_owners(
         && failures < OWNER_ATTEMPTS_MAX
     {
         let (key, remaining) = (key.to_string(), Duration::from_millis(handoff.remaining_ms));
-        if broker.document::<Function>(&key).is_none() {
+        if broker.catalog().document::<Function>(&key).is_none() {
             break;
         }
         match call(
@@ -432,9 +436,10 @@ async fn call(
     request: Request,
     duration: Duration,
 ) -> Result<Response, RouteError> {
-    let owner = broker.owner_partition(key);
+    let owner = broker.peers().owner_partition(key);
     let body = request.encode_to_vec().into();
     let response = broker
+        .peers()
         .call_owner(OwnerKind::Functions, owner, body, duration + RPC_GRACE)
         .await?;
     Response::decode(response).map_err(|error| RouteError::Unreadable(error.to_string()))

@@ -111,12 +111,15 @@ impl Function {
     }
 
     pub(crate) fn find(broker: &Broker, key: &ResourceKey) -> Option<Self> {
-        broker.document(&key.to_string())
+        broker.catalog().document(&key.to_string())
     }
 
     /// Checks the local catalog without parsing the row.
     pub(crate) fn exists(broker: &Broker, key: &ResourceKey) -> bool {
-        broker.value(Self::KIND, &key.to_string()).is_some()
+        broker
+            .catalog()
+            .value(Self::KIND, &key.to_string())
+            .is_some()
     }
 
     /// Yields `None` for the function itself, then the name of each version and alias that has its own settings.

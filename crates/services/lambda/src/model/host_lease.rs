@@ -19,7 +19,10 @@ impl Document for HostLease {
 impl HostLease {
     /// The time until the account's lease expires; 0 if the account has no host.
     pub(crate) fn remaining_ms(broker: &Broker, account: AccountId) -> u64 {
-        let lease: Self = broker.document(&account.to_string()).unwrap_or_default();
+        let lease: Self = broker
+            .catalog()
+            .document(&account.to_string())
+            .unwrap_or_default();
         lease.expires_ms.saturating_sub(broker.now_ms())
     }
 }

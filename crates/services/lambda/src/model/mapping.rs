@@ -121,11 +121,11 @@ impl Mapping {
             StartingPosition::Horizon | StartingPosition::Latest => None,
             StartingPosition::At(ms) => Some(Timestamp::from_millis(ms)),
         };
-        let Some(stream) = broker.stream_by_id(self.source_id) else {
+        let Some(stream) = broker.streams().get(self.source_id) else {
             return Ok(());
         };
         for shard in stream.shards() {
-            let ends = broker.shard_ends(shard, since).await?;
+            let ends = broker.streams().shard_ends(shard, since).await?;
             let start = match self.start {
                 // Records that expired before the mapping started are not counted as dropped.
                 StartingPosition::Horizon if ends.horizon == 0 => continue,

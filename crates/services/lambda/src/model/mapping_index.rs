@@ -24,14 +24,14 @@ impl MappingIndex {
     pub(crate) fn for_source(&self, broker: &Broker, arn: &str) -> Vec<Mapping> {
         let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let state = state.get_or_insert_with(|| State {
-            feed: broker.catalog_change_feed(),
+            feed: broker.catalog().change_feed(),
             sources: BTreeMap::new(),
             by_source: BTreeSet::new(),
         });
         state.update(broker);
         let rows = state.by_source.range((arn.to_owned(), String::new())..);
         rows.take_while(|(source, _)| source == arn)
-            .filter_map(|(_, name)| broker.document(name))
+            .filter_map(|(_, name)| broker.catalog().document(name))
             .collect()
     }
 }
@@ -39,17 +39,18 @@ impl MappingIndex {
 impl State {
     fn update(&mut self, broker: &Broker) {
         let changes = self.feed.take();
-        let mut names = BTreeSet::from_iter(broker.changed_values(&changes, Mapping::KIND));
+        let mut names =
+            BTreeSet::from_iter(broker.catalog().changed_values(&changes, Mapping::KIND));
         if changes == CatalogChanges::All {
             names.extend(self.sources.keys().cloned());
         }
         for name in names {
-            if broker.value(Mapping::KIND, &name).is_none() {
+            if broker.catalog().value(Mapping::KIND, &name).is_none() {
                 if let Some(source) = self.sources.remove(&name) {
                     self.by_source.remove(&(source, name));
                 }
             } else if !self.sources.contains_key(&name)
-                && let Some(Mapping { source_arn, .. }) = broker.document(&name)
+                && let Some(Mapping { source_arn, .. }) = broker.catalog().document(&name)
             {
                 self.by_source.insert((source_arn.clone(), name.clone()));
                 self.sources.insert(name, source_arn);

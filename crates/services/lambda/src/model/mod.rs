@@ -24,7 +24,7 @@ pub(crate) fn rows_in<T: Document>(broker: &Broker, account: AccountId, region: 
 
 /// The rows named `parent/…`, ordered by name.
 pub(crate) fn rows_under<T: Document>(broker: &Broker, parent: &dyn std::fmt::Display) -> Vec<T> {
-    let rows = broker.documents(&format!("{parent}/"));
+    let rows = broker.catalog().documents(&format!("{parent}/"));
     rows.into_iter().map(|(_, row)| row).collect()
 }
 

@@ -45,7 +45,9 @@ impl Version {
 
     /// Returns `None` for `$LATEST` and for a deleted version.
     pub(crate) fn find(broker: &Broker, key: &ResourceKey, version: &str) -> Option<Self> {
-        broker.document(&key.version_row(version.parse().ok()?))
+        broker
+            .catalog()
+            .document(&key.version_row(version.parse().ok()?))
     }
 }
 
@@ -148,6 +150,7 @@ impl Function {
     pub(crate) fn has_qualifier(&self, broker: &Broker, key: &ResourceKey, name: &str) -> bool {
         let is_published = |number| {
             broker
+                .catalog()
                 .value(Version::KIND, &key.version_row(number))
                 .is_some()
         };

@@ -25,7 +25,7 @@ const PAGE_BLOBS_MAX: u64 = 500;
 type UnusedPassCounts = BTreeMap<(String, u64), u32>;
 
 pub(crate) async fn run(broker: &Broker) -> Infallible {
-    let mut leader_loop = broker.catalog_leader_loop();
+    let mut leader_loop = broker.catalog().leader_loop();
     let mut by_store = BTreeMap::<u64, UnusedPassCounts>::new();
     loop {
         tokio::time::sleep(COLLECTION_INTERVAL).await;
@@ -33,7 +33,7 @@ pub(crate) async fn run(broker: &Broker) -> Infallible {
         if !leader_loop.start_iteration() {
             continue;
         }
-        for store in broker.blob_stores(PREFIX) {
+        for store in broker.blobs().list_stores(PREFIX) {
             match collect(
                 broker,
                 &store,
@@ -60,7 +60,8 @@ async fn collect(
     let (mut unused, mut next) = (UnusedPassCounts::new(), Some(String::new()));
     while let Some(from) = next {
         let page = broker
-            .list_blobs(
+            .blobs()
+            .list(
                 store,
                 ListBlobs {
                     from,
@@ -85,7 +86,8 @@ async fn collect(
                     let (key, version) = id;
                     let is_unchanged = BlobCondition::version(key.clone(), version);
                     broker
-                        .write_blobs(
+                        .blobs()
+                        .write(
                             store,
                             vec![is_unchanged],
                             vec![BlobWrite::delete(key)],

@@ -23,7 +23,7 @@ impl Migration {
 
 async fn migrate(broker: &Broker) -> Result<(), RouteError> {
     let broker = &broker.with_quota_mode(QuotaMode::Exempt);
-    for key in broker.checkpoint_readers().await? {
+    for key in broker.checkpoints().readers().await? {
         let mut segments = key.split('/');
         let (Some("function-code" | "layer-code"), Some(Ok(account))) =
             (segments.next(), segments.next().map(str::parse))
@@ -33,7 +33,8 @@ async fn migrate(broker: &Broker) -> Result<(), RouteError> {
         let (mut zip, mut after) = (Vec::new(), None);
         loop {
             let chunks = broker
-                .checkpoints(&key, after.as_deref(), CHUNKS_PER_READ)
+                .checkpoints()
+                .list(&key, after.as_deref(), CHUNKS_PER_READ)
                 .await?;
             if chunks.is_empty() {
                 break;
@@ -46,7 +47,7 @@ async fn migrate(broker: &Broker) -> Result<(), RouteError> {
         if !zip.is_empty() {
             store::put(broker, account, &store::hash(&zip), &zip.into()).await?;
         }
-        broker.remove_checkpoints(&key).await?;
+        broker.checkpoints().remove(&key).await?;
     }
     Ok(())
 }

@@ -22,7 +22,10 @@ pub(crate) fn hash(zip: &[u8]) -> String {
 }
 
 async fn find(broker: &Broker, account: AccountId) -> Result<Option<BlobStore>, RouteError> {
-    lookup(broker, || broker.blob_store(&format!("{PREFIX}{account}"))).await
+    lookup(broker, || {
+        broker.blobs().find_store(&format!("{PREFIX}{account}"))
+    })
+    .await
 }
 
 async fn open(broker: &Broker, account: AccountId) -> Result<BlobStore, RouteError> {
@@ -30,7 +33,8 @@ async fn open(broker: &Broker, account: AccountId) -> Result<BlobStore, RouteErr
         return Ok(store);
     }
     match broker
-        .create_blob_store(&format!("{PREFIX}{account}"), account, BTreeMap::new())
+        .blobs()
+        .create_store(&format!("{PREFIX}{account}"), account, BTreeMap::new())
         .await?
     {
         Ok(store) => Ok(store),
@@ -48,7 +52,8 @@ async fn write(
 ) -> Result<bool, RouteError> {
     let conditions = Vec::from_iter(required.map(BlobCondition::exists));
     Ok(broker
-        .write_blobs(store, conditions, vec![write], None)
+        .blobs()
+        .write(store, conditions, vec![write], None)
         .await?
         .failed_condition
         .is_none())
@@ -101,14 +106,15 @@ pub(crate) async fn get(
     let Some(store) = find(broker, account).await? else {
         return Ok(None);
     };
-    let Some(blob) = broker.blob(&store, sha256).await? else {
+    let Some(blob) = broker.blobs().get(&store, sha256).await? else {
         return Ok(None);
     };
     let mut zip = Vec::with_capacity(usize::try_from(blob.size()).unwrap_or_default());
     for chunk in blob.chunks {
         // A concurrent upload of the same package can replace the chunks.
         let data = broker
-            .read_blob_chunk(&store, chunk)
+            .blobs()
+            .read_chunk(&store, chunk)
             .await?
             .ok_or(RouteError::Unavailable)?;
         zip.extend_from_slice(&data);

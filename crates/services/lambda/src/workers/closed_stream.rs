@@ -48,12 +48,14 @@ async fn is_finished(broker: &Broker, mapping: &Mapping) -> Result<bool, RouteEr
 
 /// Disables the mapping, unless it has changed since it was checked: it may have been rewound.
 async fn disable(broker: &Broker, name: &str, checked: &Mapping) {
-    let change = broker.change_document(name.to_owned(), |mut row: Option<Mapping>| {
-        if let Some(mapping) = row.as_mut().filter(|mapping| **mapping == *checked) {
-            (mapping.is_enabled, mapping.is_source_closed) = (false, true);
-        }
-        Ok::<_, Infallible>((row, ()))
-    });
+    let change = broker
+        .catalog()
+        .change_document(name.to_owned(), |mut row: Option<Mapping>| {
+            if let Some(mapping) = row.as_mut().filter(|mapping| **mapping == *checked) {
+                (mapping.is_enabled, mapping.is_source_closed) = (false, true);
+            }
+            Ok::<_, Infallible>((row, ()))
+        });
     if change.await.is_err() {
         warn!(
             mapping = checked.uuid,

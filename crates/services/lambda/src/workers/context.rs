@@ -109,7 +109,7 @@ pub(crate) fn mapping_problem(
     }
     let key = ResourceKey::parse(&mapping.function).filter(|_| mapping.is_enabled)?;
     if mapping.source != SourceKind::Queue
-        && host.broker().stream_by_id(mapping.source_id).is_none()
+        && host.broker().streams().get(mapping.source_id).is_none()
     {
         let arn = &mapping.source_arn;
         return Some(format!(

@@ -151,7 +151,7 @@ impl EventQueue {
 
     /// Looks the queue up in the local catalog. It exists once an event was stored in it.
     pub(crate) fn find(self, broker: &Broker, key: &ResourceKey) -> Option<Arc<Queue>> {
-        broker.find_local_queue(&self.key(key)?)
+        broker.queues().find_local(&self.key(key)?)
     }
 
     pub(crate) fn source(
@@ -177,7 +177,10 @@ impl EventQueue {
         {
             return Ok(());
         }
-        let changed = broker.set_queue_attributes(&queue, desired, None).await?;
+        let changed = broker
+            .queues()
+            .set_attributes(&queue, desired, None)
+            .await?;
         changed.map(drop).map_err(|_| RouteError::NoSuchQueue)
     }
 
@@ -204,7 +207,7 @@ impl EventQueue {
             };
             let count = kind.count(broker, key).await.unwrap_or(0);
             // Of concurrent requests, only one succeeds.
-            if broker.delete_queue(&queue).await?.is_ok() {
+            if broker.queues().delete(&queue).await?.is_ok() {
                 broker.count_dropped(SERVICE, &key.arn(), DropReason::Rejected, count);
             }
         }
@@ -216,7 +219,7 @@ impl EventQueue {
         let Some(queue) = self.find(broker, key) else {
             return Ok(0);
         };
-        let counts = broker.counts(&queue).await?;
+        let counts = broker.queues().counts(&queue).await?;
         Ok(counts.ready + counts.in_flight + counts.delayed)
     }
 }

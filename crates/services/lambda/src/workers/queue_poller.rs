@@ -156,7 +156,10 @@ impl Invoker {
     }
 
     fn queue(&self, config: &MappingConfig) -> Option<Arc<Queue>> {
-        self.cx().broker.queue(ResourceId(config.mapping.source_id))
+        self.cx()
+            .broker
+            .queues()
+            .get(ResourceId(config.mapping.source_id))
     }
 
     fn record_result(&self, config: &MappingConfig, error: Option<String>) {

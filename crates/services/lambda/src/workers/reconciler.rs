@@ -45,14 +45,14 @@ pub(crate) async fn run(dispatcher: &Dispatcher, host: &Arc<Host>) -> Infallible
 /// Applies changes of functions to their pools. A stopping node retains its pools for the running invocations.
 async fn maintain_pools(dispatcher: &Dispatcher) -> Infallible {
     let broker = &dispatcher.broker;
-    let exists = |name: &str| broker.value(Function::KIND, name).is_some();
-    let mut feed = broker.catalog_change_feed();
+    let exists = |name: &str| broker.catalog().value(Function::KIND, name).is_some();
+    let mut feed = broker.catalog().change_feed();
     loop {
         let changes = feed.next(POOL_MAINTENANCE_INTERVAL).await;
         if changes == CatalogChanges::All {
             dispatcher.retain_pools(|name| exists(name) && dispatcher.is_local(name));
         }
-        for name in broker.changed_values(&changes, Function::KIND) {
+        for name in broker.catalog().changed_values(&changes, Function::KIND) {
             if !exists(&name) {
                 dispatcher.retain_pools(|other| other != name);
             } else if dispatcher.is_local(&name) {
@@ -105,7 +105,11 @@ impl Routes for Mappings {
     const OVERLAPS_SUCCESSOR: bool = true;
 
     fn keys(&self, changes: &CatalogChanges) -> Vec<String> {
-        self.0.host.broker().changed_values(changes, Mapping::KIND)
+        self.0
+            .host
+            .broker()
+            .catalog()
+            .changed_values(changes, Mapping::KIND)
     }
 
     fn load(
@@ -152,7 +156,7 @@ struct EventQueues(WorkerFactory);
 impl EventQueues {
     fn find(&self, id: u64) -> Option<(EventQueue, ResourceKey)> {
         let broker = self.0.host.broker();
-        let queue = broker.queue(ResourceId(id))?;
+        let queue = broker.queues().get(ResourceId(id))?;
         let (region, kind) = split_region(queue.region.as_str())?;
         let key = ResourceKey::new(queue.account, &region.parse().ok()?, queue.name.as_str());
         Some((kind, key))
@@ -175,7 +179,9 @@ impl Routes for EventQueues {
     const OVERLAPS_SUCCESSOR: bool = true;
 
     fn keys(&self, changes: &CatalogChanges) -> Vec<u64> {
-        (self.0.host.broker()).changed_queues(changes, &|region| split_region(region).is_some())
+        (self.0.host.broker())
+            .catalog()
+            .changed_queues(changes, &|region| split_region(region).is_some())
     }
 
     fn load(

@@ -139,7 +139,8 @@ impl<'a> Call<'a> {
         self.broker.catch_up_catalog().await?;
         let current = self
             .broker
-            .stream_by_id(group.id())
+            .streams()
+            .get(group.id())
             .and_then(Group::from_stream)
             .transpose()?;
         current.ok_or_else(|| not_found("log group"))
@@ -151,7 +152,7 @@ impl<'a> Call<'a> {
             edit(&mut group.settings)?;
             let mut row = group.stream.row.clone();
             group.settings.write_to(&mut row);
-            if row == group.stream.row || self.broker.change_stream(row).await?.is_ok() {
+            if row == group.stream.row || self.broker.streams().change(row).await?.is_ok() {
                 return Ok(());
             }
             group = self.reload(&group).await?;

@@ -39,6 +39,7 @@ pub(super) async fn put(
     destination.test(call.host, &route).await.map_err(invalid)?;
     let start = call
         .broker
+        .streams()
         .shard_ends(group.event_shard(), None)
         .await?
         .next;

@@ -62,18 +62,19 @@ pub(super) async fn insert(
             return Ok(false);
         }
         if broker
-            .find_local_stream(account, &region, &row.name)
+            .streams()
+            .find_local(account, &region, &row.name)
             .is_some()
         {
             tokio::time::sleep(DELETION_WAIT).await;
             continue;
         }
-        if broker.stream_counts(account, &region).provisioned >= GROUPS_MAX {
+        if broker.streams().counts(account, &region).provisioned >= GROUPS_MAX {
             return Err(limit_exceeded(format!(
                 "An account can have at most {GROUPS_MAX} log groups in a region."
             )));
         }
-        let created = broker.create_stream(row.clone(), SHARDS).await?;
+        let created = broker.streams().create(row.clone(), SHARDS).await?;
         broker.catch_up_catalog().await?;
         if created.is_ok() {
             return Ok(true);
@@ -88,7 +89,7 @@ pub(super) async fn delete(call: Call<'_>, name: &str) -> Result<(), Failure> {
         if group.settings.is_protected {
             return Err(ErrorKind::Validation.error("Cannot delete a log group with deletion protection. Disable deletion protection first.").into());
         }
-        if call.broker.delete_stream(&group.stream).await?.is_ok() {
+        if call.broker.streams().delete(&group.stream).await?.is_ok() {
             if let Err(error) = streams::remove_all(call.broker, &group).await {
                 warn!(group = group.arn(), %error, "failed to remove the log streams of a deleted group");
             }
@@ -214,7 +215,7 @@ async fn description(call: Call<'_>, group: Group, is_detailed: bool) -> LogGrou
     }
     let ends = timeout(
         SIZE_TIMEOUT,
-        call.broker.shard_ends(group.event_shard(), None),
+        call.broker.streams().shard_ends(group.event_shard(), None),
     )
     .await;
     LogGroup {

@@ -52,6 +52,7 @@ async fn write_policy(call: Call<'_>, name: &str, new: Option<&Policy>) -> Resul
     };
     let changed = call
         .broker
+        .catalog()
         .change_document(Policy::key(account, region, name), edit);
     changed.await.map_err(|error| match error {
         DocumentError::Rejected(failure) => failure,

@@ -149,7 +149,7 @@ async fn visit_since(
     visitor: Visitor<'_>,
 ) -> Result<(), RouteError> {
     let (index, events) = (group.index_shard(), group.event_shard());
-    let ends = broker.shard_ends(index, since).await?;
+    let ends = broker.streams().shard_ends(index, since).await?;
     let mut reader = ShardSource::new(broker, index, ends.since.min(ends.next.saturating_sub(1)));
     let mut covered = 0;
     while let Some(records) = reader.read_to(ends.next, SEGMENT_LIMIT).await? {
@@ -163,7 +163,7 @@ async fn visit_since(
         }
         tokio::task::yield_now().await;
     }
-    let end = broker.shard_ends(events, None).await?.next;
+    let end = broker.streams().shard_ends(events, None).await?.next;
     let mut reader = ShardSource::new(broker, events, covered);
     let mut is_contiguous = true;
     while let Some(records) = reader.read_to(end, SEGMENT_LIMIT).await? {

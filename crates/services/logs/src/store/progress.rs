@@ -61,7 +61,8 @@ impl levada_worker::Progress for Progress {
 /// Removes the checkpoint of one deleted filter.
 pub(crate) async fn remove(broker: &Broker, filter_id: String) -> Result<(), RouteError> {
     broker
-        .remove_named_checkpoints(CHECKPOINT_READER, &[filter_id])
+        .checkpoints()
+        .remove_named(CHECKPOINT_READER, &[filter_id])
         .await
 }
 
@@ -70,7 +71,8 @@ pub(crate) async fn remove_orphans(broker: &Broker) -> Result<(), RouteError> {
     let mut ids: Vec<String> = Vec::new();
     loop {
         let page = broker
-            .checkpoints(
+            .checkpoints()
+            .list(
                 CHECKPOINT_READER,
                 ids.last().map(String::as_str),
                 ROWS_PER_PAGE,
@@ -91,7 +93,8 @@ pub(crate) async fn remove_orphans(broker: &Broker) -> Result<(), RouteError> {
     ids.retain(|id| !live.contains(id));
     for page in ids.chunks(ROWS_PER_PAGE) {
         broker
-            .remove_named_checkpoints(CHECKPOINT_READER, page)
+            .checkpoints()
+            .remove_named(CHECKPOINT_READER, page)
             .await?;
     }
     Ok(())

@@ -89,10 +89,14 @@ pub(crate) async fn append(
     // A summary in the index describes the events of several callers, so it must not be compressed.
     let outcomes = if shard.log == group.event_shard().log {
         broker
+            .streams()
             .put_records_compressed(&group.stream, vec![record])
             .await?
     } else {
-        broker.put_records(&group.stream, vec![record]).await?
+        broker
+            .streams()
+            .put_records(&group.stream, vec![record])
+            .await?
     };
     match outcomes[..] {
         [RecordOutcome::Stored { position, .. }] => Ok(position),

@@ -46,7 +46,8 @@ async fn rows(
     loop {
         let after = rows.last().map_or(prefix, |(key, _)| key);
         let page = broker
-            .list_shared(
+            .shared_store()
+            .list(
                 &kind(account),
                 (!after.is_empty()).then_some(after),
                 ROWS_PER_PAGE,
@@ -72,7 +73,11 @@ async fn remove_rows(
 ) -> Result<(), RouteError> {
     let kind = kind(account);
     for page in rows.chunks(ROWS_PER_PAGE) {
-        try_join_all(page.iter().map(|(key, _)| broker.remove_shared(&kind, key))).await?;
+        try_join_all(
+            page.iter()
+                .map(|(key, _)| broker.shared_store().remove(&kind, key)),
+        )
+        .await?;
     }
     Ok(())
 }
@@ -83,7 +88,7 @@ async fn count_rows(broker: &Broker, account: AccountId) -> Result<usize, RouteE
     broker.catch_up_catalog().await?;
     let group_of = |row: &(String, u64)| row.0.split('/').next()?.parse::<u64>().ok();
     let mut deleted: BTreeSet<u64> = rows.iter().filter_map(group_of).collect();
-    deleted.retain(|id| broker.stream_by_id(*id).is_none());
+    deleted.retain(|id| broker.streams().get(*id).is_none());
     let total = rows.len();
     rows.retain(|row| group_of(row).is_some_and(|id| deleted.contains(&id)));
     remove_rows(broker, account, &rows).await?;
@@ -126,7 +131,8 @@ pub(crate) async fn create(
 ) -> Result<PutResult, RouteError> {
     let created = broker.now_ms().to_be_bytes().to_vec();
     broker
-        .put_shared(
+        .shared_store()
+        .put(
             &kind(group.account()),
             &key(group, stream),
             created.into(),
@@ -143,7 +149,8 @@ pub(crate) async fn has_row(
 ) -> Result<bool, RouteError> {
     Ok(stream.len() <= STREAM_NAME_BYTES_MAX
         && broker
-            .get_shared(&kind(group.account()), &key(group, stream))
+            .shared_store()
+            .get(&kind(group.account()), &key(group, stream))
             .await?
             .is_some())
 }
@@ -165,7 +172,8 @@ pub(crate) async fn delete(broker: &Broker, group: &Group, stream: &str) -> Resu
     };
     index::write(broker, group, stream, &deletion).await?;
     broker
-        .remove_shared(&kind(group.account()), &key(group, stream))
+        .shared_store()
+        .remove(&kind(group.account()), &key(group, stream))
         .await
 }
 

@@ -30,7 +30,10 @@ pub(crate) async fn run(host: &Arc<Host>) -> Infallible {
 
 async fn clean_up_periodically(broker: &Broker) -> Infallible {
     loop {
-        broker.wait_until_leader(PartitionId::CATALOG).await;
+        broker
+            .queues()
+            .wait_until_leader(PartitionId::CATALOG)
+            .await;
         if let Err(error) = progress::remove_orphans(broker).await {
             debug!(%error, "failed to delete the checkpoints of removed subscription filters");
         }
@@ -42,7 +45,7 @@ struct Subscriptions(Arc<Host>);
 
 impl Subscriptions {
     fn group(&self, id: u64) -> Result<Option<Group>, RouteError> {
-        let stream = self.0.broker().stream_by_id(id);
+        let stream = self.0.broker().streams().get(id);
         stream.and_then(Group::from_stream).transpose()
     }
 
@@ -63,8 +66,11 @@ impl Routes for Subscriptions {
 
     fn keys(&self, changes: &CatalogChanges) -> Vec<Self::Key> {
         let (broker, mut keys) = (self.0.broker(), Vec::new());
-        if broker.is_leader_of(PartitionId::CATALOG) {
-            for id in broker.changed_streams(changes, &|row| log_subscriptions_max(row) > 0) {
+        if broker.queues().is_leader_of(PartitionId::CATALOG) {
+            for id in broker
+                .catalog()
+                .changed_streams(changes, &|row| log_subscriptions_max(row) > 0)
+            {
                 // Skip a log group that fails to decode. The error has been logged.
                 let groups = self.group(id).into_iter().flatten();
                 let filters = groups.flat_map(|group| group.settings.filters);

@@ -41,7 +41,11 @@ impl Call<'_> {
 
     /// Authorizes the action on a pipe, and loads it.
     pub(super) fn load(self, name: &str) -> Result<PipeRow, Failure> {
-        let row: Option<PipeRow> = self.host.broker().try_document(&self.row_name(name))?;
+        let row: Option<PipeRow> = self
+            .host
+            .broker()
+            .catalog()
+            .try_document(&self.row_name(name))?;
         let request = AccessRequest {
             action: &format!("pipes:{}", self.action),
             resource: &self.arn(name),
@@ -62,6 +66,7 @@ impl Call<'_> {
         let changed = self
             .host
             .broker()
+            .catalog()
             .change_document(self.row_name(name), |mut row| {
                 edit(&mut row).map(|()| (row.clone(), row))
             });

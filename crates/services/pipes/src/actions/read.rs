@@ -64,6 +64,7 @@ pub(super) fn list(
     let rows = call
         .host
         .broker()
+        .catalog()
         .documents::<PipeRow>(&call.row_name(input.name_prefix.as_deref().unwrap_or_default()));
     let rows = rows.into_iter().map(|(_, row)| row).filter(|row| {
         Some(&row.settings.name) > input.next_token.as_ref()

@@ -87,6 +87,7 @@ pub(super) async fn create(
         for shard in stream.shards() {
             // Without a starting timestamp, `ends.since` is the end of the shard.
             let ends = broker
+                .streams()
                 .shard_ends(shard, parameters.starting_position_timestamp)
                 .await?;
             row.starts.insert(
@@ -101,7 +102,12 @@ pub(super) async fn create(
     }
     call.change(&name, &|stored| match stored.replace(row.clone()) {
         Some(_) => Err(ErrorKind::Conflict.error(format!("Pipe {name} already exists."))),
-        None if broker.has_at_least_values(PipeRow::KIND, &call.row_name(""), PIPES_MAX) => {
+        None if broker.catalog().has_at_least_values(
+            PipeRow::KIND,
+            &call.row_name(""),
+            PIPES_MAX,
+        ) =>
+        {
             Err(ErrorKind::ServiceQuotaExceeded.error(format!(
                 "An account can have at most {PIPES_MAX} pipes in a region."
             )))
@@ -161,7 +167,7 @@ pub(super) async fn delete(call: Call<'_>, name: &str) -> Result<Changed, Failur
         Ok(())
     })
     .await?;
-    call.host.broker().remove_checkpoints(&row.uuid).await?;
+    call.host.broker().checkpoints().remove(&row.uuid).await?;
     Ok(Changed {
         desired_state: Some(RequestedPipeStateDescribeResponse::Deleted),
         ..change_response(row, PipeState::Deleting)

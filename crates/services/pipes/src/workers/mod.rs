@@ -25,7 +25,10 @@ impl Routes for Pipes {
     const NAME: &'static str = "pipe";
 
     fn keys(&self, changes: &CatalogChanges) -> Vec<String> {
-        self.0.broker().changed_values(changes, PipeRow::KIND)
+        self.0
+            .broker()
+            .catalog()
+            .changed_values(changes, PipeRow::KIND)
     }
 
     fn load(

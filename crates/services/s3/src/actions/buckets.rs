@@ -101,7 +101,8 @@ pub(super) async fn create(call: &Call<'_>, payload: Payload<'_>) -> Result<Http
         ),
     ]);
     if broker
-        .create_blob_store(&format!("{STORE_PREFIX}{name}"), caller.account, attributes)
+        .blobs()
+        .create_store(&format!("{STORE_PREFIX}{name}"), caller.account, attributes)
         .await?
         .is_err()
     {

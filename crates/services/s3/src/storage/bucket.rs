@@ -55,7 +55,9 @@ pub(crate) struct Bucket {
 impl Bucket {
     /// Looks up a bucket in the local catalog, which may be stale.
     pub(crate) fn local(broker: &Broker, name: &str) -> Option<Self> {
-        let store = broker.blob_store(&format!("{STORE_PREFIX}{name}"))?;
+        let store = broker
+            .blobs()
+            .find_store(&format!("{STORE_PREFIX}{name}"))?;
         Some(Self {
             broker: broker.clone(),
             store,
@@ -78,7 +80,7 @@ impl Bucket {
 
     /// The buckets of all accounts in the local catalog.
     pub(crate) fn all(broker: &Broker) -> Vec<Self> {
-        let stores = broker.blob_stores(STORE_PREFIX).into_iter();
+        let stores = broker.blobs().list_stores(STORE_PREFIX).into_iter();
         stores
             .map(|store| Self {
                 broker: broker.clone(),
@@ -171,7 +173,8 @@ impl Bucket {
             attributes.extend(value(&current)?.map(|value| (name.to_owned(), value)));
             if self
                 .broker
-                .update_blob_store(&current.store, attributes)
+                .blobs()
+                .update_store(&current.store, attributes)
                 .await?
                 .is_ok()
             {
@@ -190,7 +193,8 @@ impl Bucket {
 
     pub(crate) async fn blob(&self, key: &str) -> Result<Option<Blob>> {
         self.broker
-            .blob(&self.store, key)
+            .blobs()
+            .get(&self.store, key)
             .await
             .map_err(|error| self.route_error(error))
     }
@@ -204,7 +208,8 @@ impl Bucket {
 
     pub(crate) async fn list(&self, request: ListBlobs) -> Result<BlobPage> {
         self.broker
-            .list_blobs(&self.store, request)
+            .blobs()
+            .list(&self.store, request)
             .await
             .map_err(|error| self.route_error(error))
     }
@@ -227,7 +232,8 @@ impl Bucket {
     ) -> Result<bool> {
         let outcome = self
             .broker
-            .write_blobs(&self.store, conditions, writes, None)
+            .blobs()
+            .write(&self.store, conditions, writes, None)
             .await;
         Ok(outcome
             .map_err(|error| self.route_error(error))?
@@ -254,7 +260,8 @@ impl Bucket {
                 .count_dropped("s3", &self.arn(), DropReason::Rejected, events.len() as u64);
         }
         self.broker
-            .delete_blob_store(&self.store)
+            .blobs()
+            .delete_store(&self.store)
             .await?
             .map_err(|_| no_such_bucket(self.name()))
     }

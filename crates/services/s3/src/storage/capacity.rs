@@ -72,7 +72,7 @@ impl Capacity {
 
     pub(crate) async fn measure(&self, broker: &Broker) {
         let mut stores = BTreeMap::<_, Vec<_>>::new();
-        for store in broker.blob_stores(STORE_PREFIX) {
+        for store in broker.blobs().list_stores(STORE_PREFIX) {
             stores
                 .entry(store.partition())
                 .or_default()
@@ -82,8 +82,11 @@ impl Capacity {
             .partitions
             .retain(|partition, _| stores.contains_key(partition));
         join_all(stores.into_iter().map(|(partition, ids)| async move {
-            if let Ok(Ok(bytes)) =
-                timeout(MEASUREMENT_TIMEOUT, broker.blob_bytes(partition, ids)).await
+            if let Ok(Ok(bytes)) = timeout(
+                MEASUREMENT_TIMEOUT,
+                broker.blobs().blob_bytes(partition, ids),
+            )
+            .await
             {
                 self.usage().partitions.insert(partition, bytes);
             }

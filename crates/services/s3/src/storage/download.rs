@@ -83,7 +83,8 @@ impl Reader {
         let data = self
             .bucket
             .broker
-            .read_blob_chunk(&self.bucket.store, chunk)
+            .blobs()
+            .read_chunk(&self.bucket.store, chunk)
             .await?;
         Ok(data
             .filter(|data| data.len() as u64 == chunk.length)

@@ -123,7 +123,8 @@ impl<'a> Transaction<'a> {
             self.has_events.then_some(INDEX_BYTES_MAX_FOR_DELETES)
         };
         let outcome = broker
-            .write_blobs(store, self.conditions, self.writes, limit)
+            .blobs()
+            .write(store, self.conditions, self.writes, limit)
             .await;
         let outcome = outcome.map_err(|error| self.bucket.route_error(error))?;
         if let Some(error) = outcome
@@ -139,7 +140,7 @@ impl<'a> Transaction<'a> {
             trace.record(&self.notifications);
         }
         if self.has_events {
-            let wake = broker.call_owner(
+            let wake = broker.peers().call_owner(
                 OwnerKind::Buckets,
                 store.partition(),
                 self.bucket.name().to_owned().into(),

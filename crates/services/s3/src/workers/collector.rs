@@ -42,7 +42,8 @@ async fn collect_garbage(bucket: &Bucket) -> Result<()> {
     let list = |request| {
         bucket
             .broker
-            .list_blobs_if_leader(&bucket.store, request)
+            .blobs()
+            .list_if_leader(&bucket.store, request)
             .unwrap_or_default()
             .blobs
     };

@@ -26,7 +26,8 @@ pub(crate) async fn run(broker: &Broker) -> Infallible {
         for bucket in Bucket::all(broker) {
             let is_leader = || {
                 broker
-                    .list_blobs_if_leader(&bucket.store, ListBlobs::default())
+                    .blobs()
+                    .list_if_leader(&bucket.store, ListBlobs::default())
                     .is_some()
             };
             let Some(rules) = bucket

@@ -49,7 +49,8 @@ pub(crate) async fn run(service: &S3, host: &Arc<Host>) -> Infallible {
                 ..first_page_request(keys::EVENTS)
             };
             for prefix in broker
-                .list_blobs_if_leader(&bucket.store, request)
+                .blobs()
+                .list_if_leader(&bucket.store, request)
                 .unwrap_or_default()
                 .prefixes
             {
@@ -105,7 +106,8 @@ impl Backlog {
         };
         self.bucket
             .broker
-            .list_blobs_if_leader(&self.bucket.store, request)
+            .blobs()
+            .list_if_leader(&self.bucket.store, request)
             .unwrap_or_default()
             .blobs
     }

@@ -20,9 +20,12 @@ async fn update_row(
     key: GroupKey<'_>,
     edit: Edit<'_, Option<Group>>,
 ) -> Result<(), Failure> {
-    let changed = call.broker.change_document(key.row_name(), |row| {
-        Ok((edit(key.stored_or_default(row))?, ()))
-    });
+    let changed = call
+        .broker
+        .catalog()
+        .change_document(key.row_name(), |row| {
+            Ok((edit(key.stored_or_default(row))?, ()))
+        });
     changed.await.map_err(|error| {
         Failure::from_document_error(error, |message| {
             ErrorKind::ServiceQuotaExceeded.error(message)
@@ -66,6 +69,7 @@ pub(super) async fn create(
         }
         None if call
             .broker
+            .catalog()
             .values(Group::KIND, &call.key("").row_name(), None, GROUPS_MAX)
             .len()
             >= GROUPS_MAX =>
@@ -111,7 +115,8 @@ pub(super) async fn delete(
     .await?;
     for store in key.timers(call.broker).stores() {
         call.broker
-            .write_blobs(
+            .blobs()
+            .write(
                 &store,
                 Vec::new(),
                 vec![

@@ -44,7 +44,7 @@ async fn load(
         return Ok(None);
     };
     for _ in 0..CHANGE_ATTEMPTS_MAX {
-        let Some(blob) = call.broker.blob(&store, &key).await? else {
+        let Some(blob) = call.broker.blobs().get(&store, &key).await? else {
             return Ok(None);
         };
         if let Some(schedule) = Schedule::read(call.broker, &store, &blob).await? {
@@ -269,7 +269,8 @@ async fn write(
     };
     let outcome = call
         .broker
-        .write_blobs(
+        .blobs()
+        .write(
             &store,
             vec![condition],
             vec![write, BlobWrite::delete(index_key(&key))],
@@ -282,7 +283,8 @@ async fn write(
     // A concurrent DeleteScheduleGroup may have missed this schedule.
     if !group.is_active(call.broker)? {
         call.broker
-            .write_blobs(&store, Vec::new(), vec![BlobWrite::delete(key)], None)
+            .blobs()
+            .write(&store, Vec::new(), vec![BlobWrite::delete(key)], None)
             .await?;
         return Ok(false);
     }
@@ -331,7 +333,8 @@ pub(super) async fn delete(
         .ok_or_else(|| not_found(&input.name))?;
     let outcome = call
         .broker
-        .write_blobs(
+        .blobs()
+        .write(
             &store,
             vec![BlobCondition::exists(&key)],
             vec![BlobWrite::delete(index_key(&key)), BlobWrite::delete(key)],

@@ -23,7 +23,11 @@ pub(super) async fn call(
     cx.broker.catch_up_catalog().await?;
     let topic = cx.topic_of(&arn).await?;
     let token = parse_token(&request.token).ok_or_else(SnsError::invalid_token)?;
-    let found = cx.broker.find_subscription_by_token(&token).await?;
+    let found = cx
+        .broker
+        .topics()
+        .find_subscription_by_token(&token)
+        .await?;
     let is_valid = |row: &levada_engine::Subscription| {
         row.topic == topic.row.topic && row.created_at + CONFIRMATION_TOKEN_MS > cx.host.now_ms()
     };

@@ -93,7 +93,7 @@ async fn send(
     });
     let text = String::from_utf8(body).unwrap_or_default();
     let message = message(&queue, &text, &token_text(&row.token), id.as_str(), pushed);
-    cx.broker.send(&queue, vec![message]).await?;
+    cx.broker.queues().send(&queue, vec![message]).await?;
     Ok(())
 }
 
@@ -111,7 +111,8 @@ async fn queue_of(
         };
         let found = cx
             .broker
-            .find_queue(arn.account, &arn.region, &arn.name)
+            .queues()
+            .find(arn.account, &arn.region, &arn.name)
             .await?;
         let is_closed = found
             .as_ref()
@@ -121,11 +122,11 @@ async fn queue_of(
             .fetch_add(u64::from(is_closed), std::sync::atomic::Ordering::Relaxed);
         return Ok(found.filter(|_| !is_closed));
     }
-    if let Some(queue) = cx.broker.queue(ResourceId(row.queue)) {
+    if let Some(queue) = cx.broker.queues().get(ResourceId(row.queue)) {
         return Ok(Some(queue));
     }
     cx.broker.catch_up_catalog().await?;
-    Ok(cx.broker.queue(ResourceId(row.queue)))
+    Ok(cx.broker.queues().get(ResourceId(row.queue)))
 }
 
 fn message(

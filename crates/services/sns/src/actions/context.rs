@@ -80,7 +80,7 @@ impl Context<'_> {
         keys: &[(&str, &str)],
     ) -> Result<Result<Arc<Topic>, Denial>, RouteError> {
         let (region, name) = (&arn.region, arn.name.as_str());
-        let found = self.broker.find_topic(arn.account, region, name).await?;
+        let found = self.broker.topics().find(arn.account, region, name).await?;
         let Some(topic) = found else {
             return Ok(Err(Denial::NOT_SHARED));
         };
@@ -174,7 +174,8 @@ impl Context<'_> {
     pub(super) async fn topic_of(&self, arn: &TopicArn) -> Result<Arc<Topic>, Failure> {
         let found = self
             .broker
-            .find_topic(arn.account, &arn.region, arn.name.as_str());
+            .topics()
+            .find(arn.account, &arn.region, arn.name.as_str());
         Ok(found.await?.ok_or_else(SnsError::topic_does_not_exist)?)
     }
 
@@ -191,6 +192,7 @@ impl Context<'_> {
             edit(&before, &mut row)?;
             match self
                 .broker
+                .topics()
                 .set_topic(row)
                 .await
                 .map_err(errors::from_route_error)?
@@ -213,10 +215,10 @@ impl Context<'_> {
         let Some(number) = subscription_arn::number_of(arn) else {
             return Ok(None);
         };
-        let Some(row) = self.broker.find_subscription(number).await? else {
+        let Some(row) = self.broker.topics().find_subscription(number).await? else {
             return Ok(None);
         };
-        let Some(topic) = self.broker.topic(row.topic) else {
+        let Some(topic) = self.broker.topics().get(row.topic) else {
             return Ok(None);
         };
         let is_match = subscription_arn::from_row(&topic, &row) == arn.to_string();
@@ -252,11 +254,11 @@ impl Context<'_> {
     ) -> Result<SubscriptionRow, Failure> {
         for _ in 0..CHANGE_ATTEMPTS_MAX {
             self.broker.catch_up_catalog().await?;
-            let found = self.broker.find_subscription(number).await?;
+            let found = self.broker.topics().find_subscription(number).await?;
             let before = found.ok_or_else(SnsError::subscription_does_not_exist)?;
             let mut row = before.to_row();
             edit(&before, &mut row)?;
-            let changed = self.broker.set_subscription(row, None).await;
+            let changed = self.broker.topics().set_subscription(row, None).await;
             match changed.map_err(errors::from_route_error)? {
                 Ok(changed) => return Ok(changed.row),
                 Err(CatalogError::Changed) => {}

@@ -35,14 +35,16 @@ async fn create(cx: &Context<'_>, request: &CreateTopicInput) -> Result<Arc<Topi
         cx.broker.catch_up_catalog().await?;
         let found = cx
             .broker
-            .find_topic(arn.account, &arn.region, arn.name.as_str());
+            .topics()
+            .find(arn.account, &arn.region, arn.name.as_str());
         if let Some(topic) = found.await? {
             check_matches_existing(request, &topic)?;
             return Ok(topic);
         }
         match cx
             .broker
-            .create_topic(build_topic_row(request, &arn)?)
+            .topics()
+            .create(build_topic_row(request, &arn)?)
             .await?
         {
             Ok(topic) => return Ok(topic),

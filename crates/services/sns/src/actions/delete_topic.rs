@@ -27,7 +27,7 @@ pub(super) async fn call(cx: &Context<'_>, request: DeleteTopicInput) -> Result<
         let message = "Invalid state: Cannot delete a topic with an ArchivePolicy";
         return Err(SnsError::new(SnsErrorKind::InvalidState, message).into());
     }
-    match cx.broker.delete_topic(&topic).await? {
+    match cx.broker.topics().delete(&topic).await? {
         Ok(()) | Err(CatalogError::NoSuchTopic) => Ok(()),
         Err(other) => Err(errors::from_catalog_error(other, &topic.row.name)),
     }

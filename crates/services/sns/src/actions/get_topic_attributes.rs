@@ -22,7 +22,7 @@ pub(super) async fn call(
     if !cx.host.encryption().may_report_enabled() {
         attributes.verbatim.remove(encryption::ATTRIBUTE);
     }
-    let counts = cx.broker.subscription_counts(topic.row.topic);
+    let counts = cx.broker.topics().subscription_counts(topic.row.topic);
     let counted = |n: usize| u64::try_from(n).unwrap_or(u64::MAX);
     let counts = SubscriptionCounts {
         confirmed: counted(counts.confirmed),
@@ -41,8 +41,12 @@ pub(super) async fn call(
 
 /// Returns the publish time of the oldest archived message, or the current time if the archive is empty.
 async fn archive_start_time(cx: &Context<'_>, topic: &Topic) -> Result<Timestamp, RouteError> {
-    let ends = cx.broker.archive_ends(topic, None).await?;
-    let read = cx.broker.read_archive(topic, ends.horizon, 1, 1).await?;
+    let ends = cx.broker.topics().archive_ends(topic, None).await?;
+    let read = cx
+        .broker
+        .topics()
+        .read_archive(topic, ends.horizon, 1, 1)
+        .await?;
     let first = read.records.first().map(replays::published_at);
     Ok(first.unwrap_or_else(|| Timestamp::from_millis(cx.host.now_ms())))
 }

@@ -43,7 +43,9 @@ pub(super) fn check_change(
     }
     let mut after = 0;
     loop {
-        let page = broker.subscriptions_of_topic(topic.row.topic, after, SNS_LIST_RESULTS);
+        let page = broker
+            .topics()
+            .subscriptions_of_topic(topic.row.topic, after, SNS_LIST_RESULTS);
         let Some(last) = page.last() else {
             return Ok(());
         };

@@ -27,6 +27,7 @@ pub(super) async fn call(
     let (account, region) = (cx.caller.account, &cx.caller.region);
     let found = cx
         .broker
+        .topics()
         .subscriptions_of_account(account, region, after, FETCH_LIMIT);
     Ok(page(cx, found))
 }
@@ -40,6 +41,7 @@ pub(super) async fn by_topic(
     let topic = cx.current_topic(&arn, "ListSubscriptionsByTopic").await?;
     let found = cx
         .broker
+        .topics()
         .subscriptions_of_topic(topic.row.topic, after, FETCH_LIMIT);
     Ok(page(cx, found))
 }
@@ -64,7 +66,7 @@ fn page(cx: &Context<'_>, mut found: Vec<Arc<Row>>) -> ListSubscriptionsResponse
 
 /// Returns `None` if the subscription's topic has just been deleted.
 fn describe(cx: &Context<'_>, row: &Row) -> Option<Subscription> {
-    let topic = cx.broker.topic(row.topic)?;
+    let topic = cx.broker.topics().get(row.topic)?;
     Some(Subscription {
         subscription_arn: if row.is_confirmed() {
             subscription_arn::from_row(&topic, row)

@@ -15,9 +15,10 @@ pub(super) async fn call(
     cx.broker.catch_up_catalog().await?;
     let (account, region) = (cx.caller.account, &cx.caller.region);
     // One more than the page size, to detect whether there is another page.
-    let mut topics = cx
-        .broker
-        .topics(account, region, after.as_deref(), SNS_LIST_RESULTS + 1);
+    let mut topics =
+        cx.broker
+            .topics()
+            .list(account, region, after.as_deref(), SNS_LIST_RESULTS + 1);
     Ok(ListTopicsResponse {
         next_token: pagination::truncate(&mut topics, SNS_LIST_RESULTS, |topic| {
             encode_token(&topic.row.name)

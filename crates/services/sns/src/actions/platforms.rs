@@ -94,7 +94,8 @@ pub(super) async fn create(
     let name = application_name(&arn);
     let put = cx
         .broker
-        .put_shared(&kind, &name, value, &Precondition::Any);
+        .shared_store()
+        .put(&kind, &name, value, &Precondition::Any);
     match put.await? {
         PutResult::Full => Err(store_full_error()),
         PutResult::Done | PutResult::Changed => Ok(CreatePlatformApplicationResponse {
@@ -113,16 +114,21 @@ pub(super) async fn delete(
     };
     let kind = applications_kind(arn.account, &arn.region);
     cx.broker
-        .remove_shared(&kind, &application_name(&arn))
+        .shared_store()
+        .remove(&kind, &application_name(&arn))
         .await?;
     let kind = endpoints_kind(&arn);
     loop {
-        let page = cx.broker.list_shared(&kind, None, SNS_LIST_RESULTS).await?;
+        let page = cx
+            .broker
+            .shared_store()
+            .list(&kind, None, SNS_LIST_RESULTS)
+            .await?;
         if page.is_empty() {
             return Ok(());
         }
         for (id, _) in page {
-            cx.broker.remove_shared(&kind, &id).await?;
+            cx.broker.shared_store().remove(&kind, &id).await?;
         }
     }
 }
@@ -215,7 +221,8 @@ async fn page(
     // One more than the page size, to detect whether there is another page.
     let mut page = cx
         .broker
-        .list_shared(kind, after.as_deref(), SNS_LIST_RESULTS + 1)
+        .shared_store()
+        .list(kind, after.as_deref(), SNS_LIST_RESULTS + 1)
         .await?;
     let next_token =
         pagination::truncate(&mut page, SNS_LIST_RESULTS, |(name, _)| encode_token(name));
@@ -241,7 +248,8 @@ pub(super) async fn create_endpoint(
         let value = encode(&attributes);
         let put = cx
             .broker
-            .put_shared(&kind, &arn.id, value, &Precondition::Absent);
+            .shared_store()
+            .put(&kind, &arn.id, value, &Precondition::Absent);
         let found = match put.await? {
             PutResult::Done => None,
             PutResult::Full => return Err(store_full_error()),
@@ -276,7 +284,7 @@ pub(super) async fn delete_endpoint(
     if let Ok(arn) = check_endpoint_owner(cx, request.endpoint()?) {
         let existed = store::endpoint(cx.broker, &arn).await?.is_some();
         let kind = endpoints_kind(&arn.application);
-        cx.broker.remove_shared(&kind, &arn.id).await?;
+        cx.broker.shared_store().remove(&kind, &arn.id).await?;
         if existed {
             publish_event(cx, &arn, Event::Deleted).await?;
         }

@@ -2,7 +2,7 @@
 //! is set; messages that expire later are omitted from the replay. The error messages are Levada's, because AWS
 //! documents none.
 
-use levada_broker::{Broker, RouteError, Topic};
+use levada_broker::{Broker, RouteError, Topic, Topics};
 use levada_engine::Subscription;
 use levada_engine::proto::ReplayStatus;
 
@@ -49,13 +49,15 @@ pub(super) async fn status(
     if row.attribute("ReplayPolicy").is_none() {
         return Ok(None);
     }
-    if !Broker::has_archive(topic) {
+    if !Topics::has_archive(topic) {
         return Ok(Some("Failed"));
     }
     if !row.is_confirmed() {
         return Ok(Some("Pending"));
     }
-    let progress = broker.replay_progress(topic, row.number, row.replay);
+    let progress = broker
+        .topics()
+        .replay_progress(topic, row.number, row.replay);
     let progress = progress.await?;
     Ok(Some(match progress.status() {
         ReplayStatus::Done => "Completed",

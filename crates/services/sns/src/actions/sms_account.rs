@@ -75,7 +75,8 @@ pub(super) async fn set_attributes(
             Changed::NotFound => {
                 let none = platform_store::encode(&Attributes::new());
                 cx.broker
-                    .put_shared(KIND, &name, none, &Precondition::Absent)
+                    .shared_store()
+                    .put(KIND, &name, none, &Precondition::Absent)
                     .await?;
             }
         }

@@ -82,7 +82,7 @@ async fn subscribe(
 ) -> Result<Subscribed, Failure> {
     for _ in 0..CHANGE_ATTEMPTS_MAX {
         let delivery = (protocol != SubscriptionProtocol::Sqs).then(Catalog::implicit_attributes);
-        let subscribed = cx.broker.subscribe(row.clone(), delivery).await;
+        let subscribed = cx.broker.topics().subscribe(row.clone(), delivery).await;
         let subscribed = subscribed
             .map_err(errors::from_route_error)?
             .map_err(|other| errors::from_catalog_error(other, "a subscription"))?;
@@ -97,7 +97,11 @@ async fn subscribe(
             return Ok(subscribed);
         }
         let (number, version) = (found.subscription, found.version);
-        let result = cx.broker.unsubscribe(found.topic, number, version).await;
+        let result = cx
+            .broker
+            .topics()
+            .unsubscribe(found.topic, number, version)
+            .await;
         match result.map_err(errors::from_route_error)? {
             Ok(()) | Err(CatalogError::Changed | CatalogError::NoSuchSubscription) => {}
             Err(other) => return Err(errors::from_catalog_error(other, "a subscription")),
@@ -131,6 +135,7 @@ async fn endpoint_of(
         let (topic, protocol) = (topic.row.topic, protocol.as_str());
         let found = cx
             .broker
+            .topics()
             .find_subscription_by_endpoint(topic, protocol, &plain);
         if found.await?.is_some() {
             return Ok(plain);

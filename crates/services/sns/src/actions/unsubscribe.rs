@@ -34,7 +34,11 @@ pub(super) async fn call(cx: &Context<'_>, request: UnsubscribeInput) -> Result<
     if !is_allowed {
         return Err(cx.not_authorized(ACTION, &arn).into());
     }
-    let result = cx.broker.unsubscribe(row.topic, row.number, 0).await;
+    let result = cx
+        .broker
+        .topics()
+        .unsubscribe(row.topic, row.number, 0)
+        .await;
     match result.map_err(errors::from_route_error)? {
         Ok(()) => {
             if must_notify(cx, &row)
@@ -53,7 +57,7 @@ pub(super) async fn call(cx: &Context<'_>, request: UnsubscribeInput) -> Result<
                     ..Replay::default()
                 };
                 // If this fails, the topic partition retains a few bytes of replay state until the topic is deleted.
-                let _ = cx.broker.replay(&topic, cleanup).await;
+                let _ = cx.broker.topics().replay(&topic, cleanup).await;
             }
             Ok(())
         }
@@ -85,7 +89,7 @@ async fn notify(
         ..ended.to_row()
     };
     let delivery = Some(Catalog::implicit_attributes());
-    let subscribed = cx.broker.subscribe(again, delivery).await;
+    let subscribed = cx.broker.topics().subscribe(again, delivery).await;
     let subscribed = subscribed
         .map_err(errors::from_route_error)?
         .map_err(|other| errors::from_catalog_error(other, "a subscription"))?;

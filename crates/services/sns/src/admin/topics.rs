@@ -37,7 +37,8 @@ fn page(call: AdminCall<'_>, scope: &Scope, after: Option<&str>) -> (Vec<Topic>,
         &|after| {
             scope
                 .broker
-                .topics(scope.account, &scope.region, after, PAGE)
+                .topics()
+                .list(scope.account, &scope.region, after, PAGE)
         },
         &|topic: &Topic| (topic.row.name.clone(), topic.arn()),
     )
@@ -60,15 +61,18 @@ pub(super) async fn show(
     };
     let broker = &scope.broker;
     let found = broker
-        .find_topic(scope.account, &scope.region, name)
+        .topics()
+        .find(scope.account, &scope.region, name)
         .await?;
     let topic = found.ok_or_else(|| scope.missing("topic", name))?;
-    let rows = broker.subscriptions_of_topic(topic.row.topic, after, PAGE);
+    let rows = broker
+        .topics()
+        .subscriptions_of_topic(topic.row.topic, after, PAGE);
     let queues: Vec<Arc<Queue>> = rows
         .iter()
-        .filter_map(|row| broker.queue(row.backlog_queue()))
+        .filter_map(|row| broker.queues().get(row.backlog_queue()))
         .collect();
-    let holds = broker.queue_stats(&queues).await;
+    let holds = broker.queues().stats(&queues).await;
     let last = rows.last().filter(|_| rows.len() == PAGE);
     Ok(json!(model::TopicDetails {
         origin: scope.origin(),
@@ -140,10 +144,13 @@ pub(super) async fn try_sample(
     let name = request.name()?;
     let broker = &scope.broker;
     let found = broker
-        .find_topic(scope.account, &scope.region, name)
+        .topics()
+        .find(scope.account, &scope.region, name)
         .await?;
     let topic = found.ok_or_else(|| scope.missing("topic", name))?;
-    let rows = broker.subscriptions_of_topic(topic.row.topic, 0, PAGE);
+    let rows = broker
+        .topics()
+        .subscriptions_of_topic(topic.row.topic, 0, PAGE);
     let tested =
         expressions.run_metered(scope.account, |budget| test_filters(request, &rows, budget));
     tested
@@ -191,13 +198,15 @@ pub(super) async fn failing(call: AdminCall<'_>, scope: &Scope) -> Value {
         let (topics, next) = page(call, scope, after.as_deref());
         let mut rows = Vec::new();
         for topic in &topics {
-            let subscriptions = broker.subscriptions_of_topic(topic.row.topic, 0, PAGE);
+            let subscriptions = broker
+                .topics()
+                .subscriptions_of_topic(topic.row.topic, 0, PAGE);
             rows.extend(subscriptions.into_iter().map(|row| (topic, row)));
         }
         let queues = rows
             .iter()
-            .filter_map(|(_, row)| broker.queue(row.backlog_queue()));
-        let holds = broker.queue_stats(&queues.collect::<Vec<_>>()).await;
+            .filter_map(|(_, row)| broker.queues().get(row.backlog_queue()));
+        let holds = broker.queues().stats(&queues.collect::<Vec<_>>()).await;
         for (topic, row) in &rows {
             let mut summary = subscription(host, &topic.arn(), row, &holds);
             if summary.is_failing() {
@@ -232,7 +241,7 @@ fn last_error(queue: ResourceId, holds: &CountsByQueue) -> Option<model::Deliver
 }
 
 fn summary(scope: &Scope, topic: &Topic) -> model::Topic {
-    let counts = scope.broker.subscription_counts(topic.row.topic);
+    let counts = scope.broker.topics().subscription_counts(topic.row.topic);
     model::Topic {
         name: topic.row.name.clone(),
         fifo: topic.is_fifo(),

@@ -48,15 +48,19 @@ async fn graph(host: &Host, account: AccountId) -> Graph {
             topic.region.as_str(),
             &topic.row.name,
         ));
-        for row in broker.subscriptions_of_topic(topic.row.topic, 0, NODES_MAX - rows.len()) {
+        for row in
+            broker
+                .topics()
+                .subscriptions_of_topic(topic.row.topic, 0, NODES_MAX - rows.len())
+        {
             rows.push((topic.arn(), row));
         }
     }
     let queues: Vec<_> = rows
         .iter()
-        .filter_map(|(_, row)| broker.queue(row.backlog_queue()))
+        .filter_map(|(_, row)| broker.queues().get(row.backlog_queue()))
         .collect();
-    let queue_stats = broker.queue_stats(&queues).await;
+    let queue_stats = broker.queues().stats(&queues).await;
     for (topic, row) in rows {
         tokio::task::coop::consume_budget().await;
         graph

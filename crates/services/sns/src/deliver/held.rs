@@ -38,11 +38,11 @@ impl DivertedCopies<'_> {
     /// messages remain.
     pub(super) async fn forward(&self, subscription: u64, stop: &CancellationToken) {
         let (broker, id) = (self.host.broker(), self.queue.id);
-        while !stop.is_cancelled() && broker.has_claimable(id, self.partition) {
+        while !stop.is_cancelled() && broker.queues().has_claimable(id, self.partition) {
             let result = self.forward_batch(subscription).await;
             let at = Timestamp::from_millis(broker.now_ms());
             if let Err(detail) = result.unwrap_or_else(|error| Err(error.to_string())) {
-                broker.record_delivery_failure(
+                broker.queues().record_delivery_failure(
                     id,
                     self.partition,
                     DeliveryFailure {
@@ -56,7 +56,7 @@ impl DivertedCopies<'_> {
                     .await;
                 return;
             }
-            broker.record_delivery(id, self.partition, at);
+            broker.queues().record_delivery(id, self.partition, at);
         }
     }
 
@@ -65,12 +65,16 @@ impl DivertedCopies<'_> {
         let broker = self.host.broker();
         let find = async || {
             broker
+                .topics()
                 .find_subscription(subscription)
                 .await?
                 .ok_or(RouteError::NoSuchQueue)
         };
         let row = find().await?;
-        let topic = broker.topic(row.topic).ok_or(RouteError::NoSuchTopic)?;
+        let topic = broker
+            .topics()
+            .get(row.topic)
+            .ok_or(RouteError::NoSuchTopic)?;
         // Check the destination before receiving, so that an unavailable queue causes no writes.
         if let Some(to) = recipients::queue_of(self.host, &topic, &row, 0)
             && let Err(reason) = self.available_partitions(&topic, &to)
@@ -129,7 +133,10 @@ impl DivertedCopies<'_> {
             Ok(admitted) => admitted,
             Err(reason) => {
                 let change = [(message.receipt, RETRY_DELAY.as_millis() as u64)];
-                broker.change_visibility(self.queue, &change).await?;
+                broker
+                    .queues()
+                    .change_visibility(self.queue, &change)
+                    .await?;
                 return Ok(Err(reason));
             }
         };
@@ -139,6 +146,7 @@ impl DivertedCopies<'_> {
         };
         let id = message.record.message_id[..].try_into().unwrap_or_default();
         if broker
+            .queues()
             .move_claimed(self.queue, message.receipt, "", &to, id)
             .await?
         {
@@ -170,7 +178,7 @@ impl DivertedCopies<'_> {
             ));
         }
         let mut available = to.partitions.clone();
-        available.retain(|partition| self.host.broker().accepts_messages(*partition));
+        available.retain(|partition| self.host.broker().queues().accepts_messages(*partition));
         if available.is_empty() {
             return Err(format!(
                 "{} is unavailable. Its messages are held until it recovers; run `levada doctor`.",

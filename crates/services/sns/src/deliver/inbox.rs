@@ -57,10 +57,10 @@ struct CachedRows {
 impl CachedRows {
     /// Loads the rows. Returns `None` if the subscription was deleted.
     async fn load(broker: &Broker, number: u64) -> Result<Option<Self>, RouteError> {
-        let Some(row) = broker.find_subscription(number).await? else {
+        let Some(row) = broker.topics().find_subscription(number).await? else {
             return Ok(None);
         };
-        let topic = broker.topic(row.topic);
+        let topic = broker.topics().get(row.topic);
         Ok(topic.map(|topic| Self { topic, row }))
     }
 }
@@ -129,11 +129,11 @@ impl PartitionInbox {
     /// Returns the current rows, or `None` if this worker must stop because the leader changed, the subscription was
     /// deleted, or its settings changed.
     async fn current(&self) -> Result<Option<CachedRows>, RouteError> {
-        if !self.broker.is_leader_of(self.partition) {
+        if !self.broker.queues().is_leader_of(self.partition) {
             return Ok(None);
         }
         let before = self.rows();
-        let topic = self.broker.topic(before.row.topic);
+        let topic = self.broker.topics().get(before.row.topic);
         // A topic's version changes with each change of its subscriptions.
         if topic.is_some_and(|topic| topic.row.version == before.topic.row.version) {
             return Ok(Some(before));
@@ -141,7 +141,7 @@ impl PartitionInbox {
         let Some(now) = CachedRows::load(&self.broker, self.number).await? else {
             return Ok(None);
         };
-        let queue = self.broker.queue(self.queue.id);
+        let queue = self.broker.queues().get(self.queue.id);
         let partition_count = queue.as_ref().unwrap_or(&self.queue).partitions.len();
         let settings = Settings::new(&now.topic, &now.row, partition_count);
         if settings != self.settings {
@@ -208,7 +208,7 @@ impl PartitionInbox {
         let at = Timestamp::from_millis(self.broker.now_ms());
         let (queue, partition) = (self.queue.id, self.partition);
         match report.verdict {
-            Verdict::Delivered => self.broker.record_delivery(queue, partition, at),
+            Verdict::Delivered => self.broker.queues().record_delivery(queue, partition, at),
             Verdict::Retry | Verdict::InDoubt | Verdict::PermanentFailure => {
                 let failure = DeliveryFailure {
                     at,
@@ -217,7 +217,9 @@ impl PartitionInbox {
                     delivered_at: None,
                 };
                 let broker = &self.broker;
-                broker.record_delivery_failure(queue, partition, failure);
+                broker
+                    .queues()
+                    .record_delivery_failure(queue, partition, failure);
             }
             Verdict::NotTried => {}
         }
@@ -255,12 +257,12 @@ impl PartitionInbox {
 
     async fn change_visibility(&self, claim: &Claim, delay: Duration) -> Result<(), RouteError> {
         let change = [(claim.receipt, delay.as_millis() as u64)];
-        let changed = self.broker.change_visibility(&self.queue, &change);
+        let changed = self.broker.queues().change_visibility(&self.queue, &change);
         changed.await.map(drop)
     }
 
     async fn dead_letter_queue(&self) -> Result<DeadLetterQueue, RouteError> {
-        let row = self.broker.find_subscription(self.number).await?;
+        let row = self.broker.topics().find_subscription(self.number).await?;
         let attributes =
             row.map(|row| SubscriptionAttributes::from_stored(&row.to_row().attributes));
         let Some(policy) = attributes.and_then(|attributes| attributes.redrive_policy) else {
@@ -271,7 +273,7 @@ impl PartitionInbox {
             region,
             name,
         } = policy.dead_letter_target;
-        let found = self.broker.find_queue(account, &region, &name).await?;
+        let found = self.broker.queues().find(account, &region, &name).await?;
         let topic = self.rows().topic;
         // Reject a FIFO dead-letter queue: it requires a message group, which messages of standard topics may lack.
         let found = found.filter(|queue| {
@@ -321,9 +323,10 @@ impl PartitionInbox {
             DeadLetterQueue::Available(to) => {
                 let id: [u8; 16] = rand::random();
                 // If the message was not moved, another worker has claimed it and will move it.
-                let moved = self
-                    .broker
-                    .move_claimed(&self.queue, claim.receipt, "", &to, id);
+                let moved =
+                    self.broker
+                        .queues()
+                        .move_claimed(&self.queue, claim.receipt, "", &to, id);
                 if moved.await? {
                     self.count(SampleKind::Redriven);
                 }
@@ -373,7 +376,9 @@ impl Inbox for PartitionInbox {
     }
 
     fn revert_attempt(&self, claim: &Claim) {
-        self.broker.uncount(self.queue.id, &[claim.receipt]);
+        self.broker
+            .queues()
+            .uncount(self.queue.id, &[claim.receipt]);
     }
 
     async fn complete(&self, claim: &Claim, report: &Report) -> Result<(), InboxError> {

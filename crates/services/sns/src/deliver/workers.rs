@@ -46,7 +46,7 @@ pub(super) async fn run(
         is_contended: watch::Sender::new(false),
     };
     // This future must not be dropped before it is ready, or the queue partitions that it has dequeued would be lost.
-    let mut ready = Box::pin(broker.next_ready_partitions());
+    let mut ready = Box::pin(broker.queues().next_ready_partitions());
     loop {
         tokio::select! {
             biased;
@@ -56,7 +56,7 @@ pub(super) async fn run(
                 for (queue, partition) in partitions {
                     workers.on_messages((queue.id, partition));
                 }
-                ready.set(broker.next_ready_partitions());
+                ready.set(broker.queues().next_ready_partitions());
             }
             () = tokio::time::sleep(TIME_SLICE_CHECK_INTERVAL), if !workers.waiting.is_empty() => workers.preempt_workers(),
         }
@@ -96,7 +96,7 @@ impl Workers {
     }
 
     fn on_worker_exit(&mut self, key: QueuePartitionKey) {
-        if self.host.broker().has_claimable(key.0, key.1) {
+        if self.host.broker().queues().has_claimable(key.0, key.1) {
             self.on_messages(key);
         }
     }
@@ -107,8 +107,8 @@ impl Workers {
         {
             self.is_waiting.remove(&key);
             // Skips a queue that was deleted, or a partition whose leader has changed.
-            let queue = self.host.broker().queue(key.0);
-            if let Some(queue) = queue.filter(|_| self.host.broker().is_leader_of(key.1)) {
+            let queue = self.host.broker().queues().get(key.0);
+            if let Some(queue) = queue.filter(|_| self.host.broker().queues().is_leader_of(key.1)) {
                 self.start(key, queue);
             }
         }
@@ -164,7 +164,7 @@ async fn run_worker(
     stop: CancellationToken,
 ) {
     if let Some(number) = queue.subscription
-        && let Ok(Some(row)) = host.broker().find_subscription(number).await
+        && let Ok(Some(row)) = host.broker().topics().find_subscription(number).await
         && row.queue == 0
     {
         let held = DivertedCopies {

@@ -59,7 +59,11 @@ impl Publisher<'_> {
             message.span = span.map(|span| span.context);
         }
         let is_once = messages.iter().all(|message| message.is_once);
-        let published = self.broker.start_fan_out(topic, &stored, is_once).await?;
+        let published = self
+            .broker
+            .topics()
+            .start_fan_out(topic, &stored, is_once)
+            .await?;
         self.count(topic, messages, &DeliveryCounts::default());
         for (span, published) in spans.into_iter().zip(&published) {
             if let Some(span) = span {
@@ -167,6 +171,7 @@ pub(crate) async fn send_page(
     tally.delivered = tally.delivered.saturating_sub(admitted.held);
     let has_advanced = host
         .broker()
+        .topics()
         .continue_fan_out(pending, page, &copies[0])
         .await?;
     if has_advanced {

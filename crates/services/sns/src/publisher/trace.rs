@@ -86,7 +86,7 @@ impl Publisher<'_> {
             return;
         }
         step(StepKind::Accepted).record();
-        let counts = self.broker.subscription_counts(topic.row.topic);
+        let counts = self.broker.topics().subscription_counts(topic.row.topic);
         let detail = match (counts.confirmed, counts.pending) {
             (0, 0) => "The topic has no subscriptions.".to_owned(),
             (_, 0) => return,

@@ -106,13 +106,15 @@ pub(super) async fn find(
 ) -> Result<Option<String>, Failure> {
     let (broker, arn) = (cx.host.broker(), TopicArn::parse(topic_arn, "TopicArn")?);
     let Some(topic) = broker
-        .find_topic(arn.account, &arn.region, arn.name.as_str())
+        .topics()
+        .find(arn.account, &arn.region, arn.name.as_str())
         .await?
     else {
         return Ok(None);
     };
     let protocol = protocol.to_ascii_lowercase();
     let row = broker
+        .topics()
         .find_subscription_by_endpoint(topic.row.topic, &protocol, endpoint)
         .await?;
     let row =

@@ -141,7 +141,8 @@ impl ResourceType for Topic {
         let topic = cx
             .host
             .broker()
-            .find_topic(cx.account, cx.region, &name)
+            .topics()
+            .find(cx.account, cx.region, &name)
             .await?;
         Ok(topic.map(|_| self.physical(cx)))
     }
@@ -191,7 +192,8 @@ impl ResourceType for Topic {
         let topic = cx
             .host
             .broker()
-            .find_topic(cx.account, cx.region, physical.attribute("TopicName"))
+            .topics()
+            .find(cx.account, cx.region, physical.attribute("TopicName"))
             .await?;
         Ok(topic.map(|topic| {
             (

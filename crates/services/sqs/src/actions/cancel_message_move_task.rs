@@ -21,10 +21,10 @@ pub(super) async fn call(
     // A handle can be forged, so the task must belong to the queue that the caller owns.
     let task = handle
         .task
-        .and_then(|task| cx.broker.move_task(task))
+        .and_then(|task| cx.broker.queues().move_task(task))
         .filter(|task| task.source == source.id.0);
     let task = task.ok_or_else(TaskHandle::not_running)?;
-    let cancelled = cx.broker.cancel_move_task(task.task).await?;
+    let cancelled = cx.broker.queues().cancel_move_task(task.task).await?;
     let row = cancelled.map_err(|error| errors::from_catalog_error(error, &source.name))?;
     Ok(CancelMessageMoveTaskResponse {
         approximate_number_of_messages_moved: row.moved,

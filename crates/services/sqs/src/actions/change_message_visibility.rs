@@ -18,6 +18,7 @@ pub(super) async fn call(
     let seconds = request.visibility_timeout_secs();
     let results = cx
         .broker
+        .queues()
         .change_visibility(&queue, &[(receipt, u64::from(seconds) * 1_000)])
         .await?;
     let result = results.first().ok_or_else(AwsError::internal_failure)?;

@@ -38,7 +38,11 @@ pub(super) async fn call(
     if changes.is_empty() {
         return Ok(response);
     }
-    let results = cx.broker.change_visibility(&queue, &changes).await?;
+    let results = cx
+        .broker
+        .queues()
+        .change_visibility(&queue, &changes)
+        .await?;
     if results.len() != entries.len() {
         return Err(AwsError::internal_failure().into());
     }

@@ -25,7 +25,7 @@ impl Context<'_> {
     pub(super) async fn queue(&self, url: &str) -> Result<Arc<Queue>, Failure> {
         if let Some(name) = queue_url::bare_name(url) {
             let (account, region) = (self.caller.account, &self.caller.region);
-            let found = self.broker.find_queue(account, region, &name).await?;
+            let found = self.broker.queues().find(account, region, &name).await?;
             let queue = found.ok_or_else(|| queue_url::invalid_address(url))?;
             return self.authorized(queue).await;
         }
@@ -45,7 +45,7 @@ impl Context<'_> {
         if self.host.options.check_region(region).is_err() {
             return Err(SqsError::queue_does_not_exist().into());
         }
-        let found = self.broker.find_queue(account, region, &name).await?;
+        let found = self.broker.queues().find(account, region, &name).await?;
         let queue = found.ok_or_else(SqsError::queue_does_not_exist)?;
         self.authorized(queue).await
     }
@@ -66,7 +66,7 @@ impl Context<'_> {
         // Another node may have just changed the policy, so evaluate it again on the current catalog.
         self.broker.catch_up_catalog().await?;
         let (account, region) = (queue.account, &queue.region);
-        let found = self.broker.find_queue(account, region, &queue.name);
+        let found = self.broker.queues().find(account, region, &queue.name);
         let queue = found.await?.ok_or_else(SqsError::queue_does_not_exist)?;
         self.permit(&queue)?;
         Ok(queue)
@@ -117,7 +117,8 @@ impl Context<'_> {
         }
         Ok(self
             .broker
-            .find_queue(arn.account, &arn.region, &arn.name)
+            .queues()
+            .find(arn.account, &arn.region, &arn.name)
             .await?)
     }
 

@@ -48,7 +48,7 @@ pub(super) async fn create(
         partitions: Vec::new(),
         reuse_after_ms: Some(cx.host.options.deleted_name_wait_ms),
     };
-    let mut created = cx.broker.create_queue(command.clone()).await?;
+    let mut created = cx.broker.queues().create(command.clone()).await?;
     let managed_sse = QueueAttributeName::SqsManagedSseEnabled.as_str();
     if matches!(created, Err(CatalogError::ExistsWithOtherAttributes))
         && !cx.host.encryption().may_report_enabled()
@@ -57,7 +57,7 @@ pub(super) async fn create(
         // A cluster without encryption reports `SqsManagedSseEnabled=false` for every queue, so retry without comparing
         // that attribute.
         command.attributes.remove(managed_sse);
-        created = cx.broker.create_queue(command).await?;
+        created = cx.broker.queues().create(command).await?;
     }
     match created {
         Ok(queue) => Ok(queue),
@@ -74,15 +74,10 @@ fn check_queue_quota(cx: &Context<'_>, name: &QueueName) -> Result<(), SqsError>
     let (caller, account) = (cx.caller, cx.caller.account);
     let is_known = || {
         let key = (account, caller.region.clone(), name.clone());
-        cx.broker.find_local_queue(&key).is_some()
+        cx.broker.queues().find_local(&key).is_some()
     };
     let is_bound = caller.principal().is_some() && !caller.is_report_only();
-    if !is_bound
-        || is_known()
-        || !cx
-            .broker
-            .has_queue_count_at_least(account, ACCOUNT_QUEUES_MAX)
-    {
+    if !is_bound || is_known() || !cx.broker.queues().has_at_least(account, ACCOUNT_QUEUES_MAX) {
         return Ok(());
     }
     let message = format!(
@@ -101,7 +96,8 @@ async fn find_equivalent(
     cx.broker.catch_up_catalog().await?;
     let found = cx
         .broker
-        .find_queue(cx.caller.account, &cx.caller.region, name)
+        .queues()
+        .find(cx.caller.account, &cx.caller.region, name)
         .await?;
     let queue = found.ok_or_else(|| SqsError::queue_name_exists("Attributes"))?;
     match requested.difference_from(&attributes_of(&queue)) {

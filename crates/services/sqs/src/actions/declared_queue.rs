@@ -79,7 +79,8 @@ pub(crate) async fn ensure_queue(
     let (arn, broker) = (&declaration.arn, host.broker());
     // An existing queue is only compared, so that later changes to the cluster cannot prevent a restart.
     if let Some(queue) = broker
-        .find_queue(arn.account, &arn.region, &arn.name)
+        .queues()
+        .find(arn.account, &arn.region, &arn.name)
         .await?
     {
         let declared = declaration.validate()?;

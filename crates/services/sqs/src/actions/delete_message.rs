@@ -15,7 +15,11 @@ pub(super) async fn call(
     let queue = cx.queue(&request.queue_url).await?;
     let receipt =
         receipts::decode_for_queue(&ReceiptCodec::new(cx.host), &request.receipt_handle, &queue)?;
-    let results = cx.broker.delete(&queue, &[receipt]).await?;
+    let results = cx
+        .broker
+        .queues()
+        .delete_messages(&queue, &[receipt])
+        .await?;
     let result = results.first().ok_or_else(AwsError::internal_failure)?;
     trace::deleted(cx, &queue, &request.receipt_handle, *result);
     receipts::deleted(*result, &request.receipt_handle)?;

@@ -37,7 +37,7 @@ pub(super) async fn call(
     if claims.is_empty() {
         return Ok(response);
     }
-    let results = cx.broker.delete(&queue, &claims).await?;
+    let results = cx.broker.queues().delete_messages(&queue, &claims).await?;
     if results.len() != entries.len() {
         return Err(AwsError::internal_failure().into());
     }

@@ -8,7 +8,7 @@ use crate::codec::{DeleteQueueRequest, Empty};
 
 pub(super) async fn call(cx: &Context<'_>, request: DeleteQueueRequest) -> Result<Empty, Failure> {
     let queue = cx.current_queue(&request.queue_url).await?;
-    let deleted = cx.broker.delete_queue(&queue).await?;
+    let deleted = cx.broker.queues().delete(&queue).await?;
     deleted.map_err(|error| errors::from_catalog_error(error, &queue.name))?;
     Ok(Empty {})
 }

@@ -23,7 +23,7 @@ pub(super) async fn call(
     let queue = cx.current_queue(&request.queue_url).await?;
     let mut counts = QueueCounts::default();
     if names.iter().any(|name| COUNT_ATTRIBUTES.contains(name)) {
-        let totals = cx.broker.counts(&queue).await?;
+        let totals = cx.broker.queues().counts(&queue).await?;
         counts = QueueCounts {
             visible: totals.ready,
             not_visible: totals.in_flight,

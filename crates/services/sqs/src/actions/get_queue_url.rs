@@ -22,7 +22,8 @@ pub(super) async fn call(
         .map_err(|_| SqsError::queue_does_not_exist())?;
     let found = cx
         .broker
-        .find_queue(owner, &cx.caller.region, &name)
+        .queues()
+        .find(owner, &cx.caller.region, &name)
         .await?;
     let queue = found.ok_or_else(SqsError::queue_does_not_exist)?;
     let queue = match cx.authorized(queue).await {

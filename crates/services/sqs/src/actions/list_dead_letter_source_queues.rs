@@ -12,9 +12,10 @@ pub(super) async fn call(
 ) -> Result<ListDeadLetterSourceQueuesResponse, Failure> {
     let page = Page::new(request.max_results, request.next_token.as_deref())?;
     let target = cx.current_queue(&request.queue_url).await?;
-    let queues = cx
-        .broker
-        .dead_letter_sources(target.id, page.after(), page.fetch_limit());
+    let queues =
+        cx.broker
+            .queues()
+            .dead_letter_sources(target.id, page.after(), page.fetch_limit());
     let (queue_urls, next_token) = page.finish(cx, queues);
     Ok(ListDeadLetterSourceQueuesResponse {
         queue_urls,

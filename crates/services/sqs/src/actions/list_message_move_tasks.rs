@@ -22,7 +22,10 @@ pub(super) async fn call(
         .await?
         .ok_or_else(|| SqsError::resource_not_found("SourceArn"))?;
     let source = cx.authorized(source).await?;
-    let rows = cx.broker.move_tasks(source.id, request.tasks_max());
+    let rows = cx
+        .broker
+        .queues()
+        .move_tasks(source.id, request.tasks_max());
     Ok(ListMessageMoveTasksResponse {
         results: rows.into_iter().map(|row| describe(row, &arn)).collect(),
     })

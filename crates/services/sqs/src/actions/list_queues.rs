@@ -16,7 +16,8 @@ pub(super) async fn call(
     let (account, region) = (cx.caller.account, &cx.caller.region);
     let queues = cx
         .broker
-        .queues(account, region, prefix, page.after(), page.fetch_limit());
+        .queues()
+        .list(account, region, prefix, page.after(), page.fetch_limit());
     let (queue_urls, next_token) = page.finish(cx, queues);
     Ok(ListQueuesResponse {
         queue_urls,

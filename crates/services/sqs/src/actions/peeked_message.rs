@@ -52,7 +52,10 @@ pub(crate) async fn describe_message(
         view.sequence_number = Some(sequence_number(sequence));
     }
     if record.dead_letter_source != 0 {
-        let source = host.broker().queue(ResourceId(record.dead_letter_source));
+        let source = host
+            .broker()
+            .queues()
+            .get(ResourceId(record.dead_letter_source));
         view.dead_letter_source = Some(source.map_or_else(
             || "a queue that was deleted".to_owned(),
             |source| arn_of(&source).to_string(),

@@ -43,7 +43,8 @@ pub(super) async fn change(
         let attributes = [(ATTRIBUTE.to_owned(), policy)].into();
         match cx
             .broker
-            .set_queue_attributes(&queue, attributes, Some(queue.version))
+            .queues()
+            .set_attributes(&queue, attributes, Some(queue.version))
             .await?
         {
             Ok(_) => return Ok(()),

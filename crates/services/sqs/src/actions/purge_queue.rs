@@ -10,11 +10,12 @@ pub(super) async fn call(cx: &Context<'_>, request: PurgeQueueRequest) -> Result
     let queue = cx.current_queue(&request.queue_url).await?;
     if cx.host.options.is_dev {
         cx.broker
+            .queues()
             .purge_partitions(&queue, &queue.partitions)
             .await?;
         return Ok(Empty {});
     }
-    let purged = cx.broker.purge_queue(&queue).await?;
+    let purged = cx.broker.queues().purge(&queue).await?;
     purged.map_err(|error| errors::from_catalog_error(error, &queue.name))?;
     Ok(Empty {})
 }

@@ -97,7 +97,7 @@ pub(crate) async fn receive_for_function(
     let GuardedReceive {
         received,
         mut claims,
-    } = cx.broker.receive_guarded(queue, options).await?;
+    } = cx.broker.queues().receive_guarded(queue, options).await?;
     count(cx.broker, queue, received.messages.len());
     trace::received(&cx, queue, &received.messages, None, || {
         "an event source mapping or pipe".to_owned()
@@ -145,10 +145,10 @@ async fn receive(
 ) -> Result<GuardedReceive, Failure> {
     if options.wait_ms == 0 || cx.host.process.is_draining() {
         options.wait_ms = 0;
-        return Ok(cx.broker.receive_guarded(queue, options).await?);
+        return Ok(cx.broker.queues().receive_guarded(queue, options).await?);
     }
     let authorize = |caller: &Caller| {
-        if let Some(queue) = cx.broker.queue(queue.id) {
+        if let Some(queue) = cx.broker.queues().get(queue.id) {
             Context { caller, ..*cx }.permit(&queue)?;
             encryption::check_key(cx.host, caller, &queue, encryption::RECEIVE_KEY_OPERATIONS)?;
         }
@@ -156,7 +156,7 @@ async fn receive(
     };
     tokio::select! {
         biased;
-        received = cx.broker.receive_guarded(queue, options) => Ok(received?),
+        received = cx.broker.queues().receive_guarded(queue, options) => Ok(received?),
         () = cx.host.process.drained() => Ok(GuardedReceive::default()),
         failure = cx.host.until_poll_revoked(cx.caller, authorize) => Err(failure),
     }
@@ -209,7 +209,7 @@ fn message(
             if !stored.deduplication_id.is_empty() {
                 stored.deduplication_id = message_id.clone().into();
             }
-            let source = cx.broker.queue(ResourceId(source));
+            let source = cx.broker.queues().get(ResourceId(source));
             source.map(|source| arn_of(&source).to_string())
         }
     };

@@ -26,7 +26,7 @@ pub(super) async fn call(
         .quotas
         .admit_write("sqs", cx.caller, queue.account, message.payload.len())
         .await?;
-    let sent = cx.broker.send(&queue, vec![message]).await?;
+    let sent = cx.broker.queues().send(&queue, vec![message]).await?;
     let sent = sent.first().ok_or_else(AwsError::internal_failure)?;
     trace::sent(cx, &queue, span, sent);
     if sent.duplicate {

@@ -47,9 +47,9 @@ pub(super) async fn call(
         .admit_write("sqs", cx.caller, queue.account, bytes)
         .await?;
     let results = if queue.is_partitioned_fifo() {
-        cx.broker.send_by_group(&queue, messages).await
+        cx.broker.queues().send_by_group(&queue, messages).await
     } else {
-        let sent = cx.broker.send(&queue, messages).await?;
+        let sent = cx.broker.queues().send(&queue, messages).await?;
         sent.into_iter().map(Ok).collect()
     };
     if results.len() != accepted.len() {

@@ -19,7 +19,8 @@ pub(super) async fn call(
     redrive::check(cx, &arn_of(&queue), &changes).await?;
     let changed = cx
         .broker
-        .set_queue_attributes(&queue, changes.verbatim, None)
+        .queues()
+        .set_attributes(&queue, changes.verbatim, None)
         .await?;
     changed.map_err(|error| errors::from_catalog_error(error, &queue.name))?;
     Ok(Empty {})

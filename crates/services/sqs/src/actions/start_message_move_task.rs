@@ -29,7 +29,12 @@ pub(super) async fn call(
         .await?
         .ok_or_else(|| SqsError::resource_not_found("SourceArn"))?;
     let source = cx.authorized(source).await?;
-    if cx.broker.dead_letter_sources(source.id, None, 1).is_empty() {
+    if cx
+        .broker
+        .queues()
+        .dead_letter_sources(source.id, None, 1)
+        .is_empty()
+    {
         return Err(StartMessageMoveTaskRequest::source_not_dead_letter_queue_error().into());
     }
     let behalf = cx.host.on_behalf_of(cx.caller);
@@ -60,7 +65,11 @@ pub(super) async fn call(
         destination = queue.id.0;
     } else {
         // Each message returns to its source queue.
-        for queue in cx.broker.dead_letter_sources(source.id, None, usize::MAX) {
+        for queue in cx
+            .broker
+            .queues()
+            .dead_letter_sources(source.id, None, usize::MAX)
+        {
             check_sending(&queue)?;
         }
     }
@@ -75,7 +84,7 @@ pub(super) async fn call(
         source_arn: request.source_arn,
         destination_arn: request.destination_arn.unwrap_or_default(),
     };
-    let started = cx.broker.start_move_task(command).await?;
+    let started = cx.broker.queues().start_move_task(command).await?;
     let task = started.map_err(|error| errors::from_catalog_error(error, &source.name))?;
     Ok(StartMessageMoveTaskResponse {
         task_handle: TaskHandle {

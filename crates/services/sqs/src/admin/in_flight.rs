@@ -52,6 +52,7 @@ pub(super) async fn blocked_groups(
         })
     };
     let peek = broker
+        .queues()
         .peek(queue, Selection::Blocking, &BTreeMap::new(), max)
         .await;
     peek.unwrap_or_default()
@@ -79,7 +80,7 @@ pub(super) async fn release(
     let mut released = Vec::new();
     for (message, result) in found
         .into_iter()
-        .zip(broker.change_visibility(queue, &changes).await?)
+        .zip(broker.queues().change_visibility(queue, &changes).await?)
     {
         if result == VisibilityResult::Changed {
             if let Some(parent) = message.span {
@@ -123,6 +124,7 @@ async fn find(
         while has_more && (request.group.is_some() || found.len() < request.messages.len()) {
             let messages;
             (messages, has_more) = broker
+                .queues()
                 .scan_partition(queue, Selection::InFlight, partition, from, usize::MAX)
                 .await?;
             for message in messages {

@@ -73,7 +73,10 @@ pub(super) async fn remove(
     let mut removed = 0;
     for (partition, removals) in commands {
         let requested = removals.len() as u32;
-        let count = broker.remove_messages(queue, partition, removals).await?;
+        let count = broker
+            .queues()
+            .remove_messages(queue, partition, removals)
+            .await?;
         removed += u64::from(count);
         // Trace the deletions only if all succeeded, because a partial result does not say which messages were removed.
         for (_, parent) in deleted_spans
@@ -114,6 +117,7 @@ async fn read(
         return Ok(None);
     }
     let (mut messages, _) = broker
+        .queues()
         .scan_partition(queue, Selection::Available, partition, position, 1)
         .await?;
     let record = messages.pop().and_then(|message| message.record);
@@ -131,7 +135,7 @@ fn destination(
     let to = match target {
         Target::Delete => return Ok(None),
         Target::Queue(to) => Arc::clone(to),
-        Target::Source => broker.queue(ResourceId(record.dead_letter_source)).ok_or_else(|| {
+        Target::Source => broker.queues().get(ResourceId(record.dead_letter_source)).ok_or_else(|| {
             invalid("the message's source queue is unknown or was deleted; specify a destination queue")
         })?,
     };

@@ -17,7 +17,7 @@ pub(super) async fn step(
 ) -> Result<SearchStep, ViewError> {
     let mut search = Search::new(request, broker.now_ms())?;
     if request.after.is_none() {
-        let counts = broker.counts(queue).await?;
+        let counts = broker.queues().counts(queue).await?;
         search.step.total = Some(counts.ready + counts.in_flight + counts.delayed);
     }
     let mut partitions = queue.partitions.clone();
@@ -28,6 +28,7 @@ pub(super) async fn step(
                 return Ok(search.pause());
             }
             let (messages, has_more) = broker
+                .queues()
                 .scan_partition(queue, Selection::All, partition, from, usize::MAX)
                 .await?;
             for message in messages {

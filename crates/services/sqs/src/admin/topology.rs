@@ -34,7 +34,7 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
     let mut queues = broker.all_queues();
     queues.retain(|queue| queue.account == account && !is_internal(&queue.region));
     queues.truncate(NODES_MAX);
-    let queue_stats = broker.queue_stats(&queues).await;
+    let queue_stats = broker.queues().stats(&queues).await;
     let mut candidates: Vec<_> = queues
         .iter()
         .filter(|queue| may_have_blocked_groups(queue, total_counts(queue.id, &queue_stats)))
@@ -65,7 +65,7 @@ async fn graph(broker: &Broker, account: AccountId) -> Graph {
                 queue.name.as_str(),
             )
         });
-        if let Some(redrive) = broker.dead_letters_of(&queue) {
+        if let Some(redrive) = broker.queues().dead_letters_of(&queue) {
             graph.edges.push(Edge::dead_letter(
                 &queue.arn,
                 &redrive.policy.target.to_string(),

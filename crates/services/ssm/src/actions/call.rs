@@ -35,6 +35,7 @@ impl Call<'_> {
         let row = self
             .host
             .broker()
+            .catalog()
             .try_document::<ParameterRow>(&model::row_name(self.caller, name))
             .map_err(model::unreadable)?;
         let request = AccessRequest {
@@ -57,6 +58,7 @@ impl Call<'_> {
         let changed = self
             .host
             .broker()
+            .catalog()
             .change_document(model::row_name(self.caller, name), |row| {
                 edit(row).map(|row| (row.clone(), row))
             });

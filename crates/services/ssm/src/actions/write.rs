@@ -115,7 +115,7 @@ fn new_row(
     name: &str,
     input: &PutParameterRequest,
 ) -> Result<ParameterRow, AwsError> {
-    let existing = call.host.broker().values(
+    let existing = call.host.broker().catalog().values(
         ParameterRow::KIND,
         &model::row_name(call.caller, ""),
         None,

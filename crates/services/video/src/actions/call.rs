@@ -132,7 +132,11 @@ impl<'a> Call<'a> {
             }
             Ok((Some(row.clone()), row))
         };
-        let changed = self.broker.change_document(key.to_string(), edit).await;
+        let changed = self
+            .broker
+            .catalog()
+            .change_document(key.to_string(), edit)
+            .await;
         Ok((key, changed.map_err(catalog_error)?))
     }
 }

@@ -62,7 +62,11 @@ impl Call<'_> {
             }
             Ok((Some(row.clone()), ()))
         };
-        let inserted = self.broker.change_document(key.to_string(), insert).await;
+        let inserted = self
+            .broker
+            .catalog()
+            .change_document(key.to_string(), insert)
+            .await;
         inserted.map_err(catalog_error)?;
         // After a failure the stream stays CREATING, and DescribeStream retries.
         let _ = row.create_log(self.broker, &key).await;
@@ -86,7 +90,11 @@ impl Call<'_> {
                 (),
             ))
         };
-        let removed = self.broker.change_document(key.to_string(), remove).await;
+        let removed = self
+            .broker
+            .catalog()
+            .change_document(key.to_string(), remove)
+            .await;
         removed.map_err(catalog_error)?;
         row.delete_log(self.broker, &key).await?;
         Ok(DeleteStreamOutput {})

@@ -157,7 +157,9 @@ async fn read(
     let mut found = Vec::new();
     while from < end {
         let count = usize::try_from(end - from).unwrap_or(usize::MAX);
-        let read = broker.read_shard(entries, from, count, PAGE_BYTES_MAX);
+        let read = broker
+            .streams()
+            .read_shard(entries, from, count, PAGE_BYTES_MAX);
         let read = read.await?;
         let records = read.records.iter();
         let in_range = records.take_while(|record| record.position < end);
@@ -167,7 +169,10 @@ async fn read(
             if wait.is_zero() {
                 return Err(RouteError::Unavailable);
             }
-            broker.await_shard(entries, from, 1, 1, wait).await?;
+            broker
+                .streams()
+                .await_shard(entries, from, 1, 1, wait)
+                .await?;
         }
         from = read.next.max(from);
     }

@@ -74,7 +74,10 @@ impl Log {
             partition_key,
             data,
         };
-        let put = broker.put_records(&self.stream, vec![record]).await?;
+        let put = broker
+            .streams()
+            .put_records(&self.stream, vec![record])
+            .await?;
         match put.first() {
             Some(RecordOutcome::Stored { position, .. }) => Ok(*position),
             _ => Err(RouteError::Unavailable),
@@ -101,16 +104,17 @@ impl VideoStream {
         // Ignore a rejection, which means that an earlier attempt created the stream.
         let _ = broker
             .with_quota_mode(QuotaMode::Reserve)
-            .create_stream(row, 2)
+            .streams()
+            .create(row, 2)
             .await?;
         let ready = async {
             loop {
                 // Read the catalog's change counter before checking the stream, so that no change is missed.
-                let generation = broker.catalog_generation();
+                let generation = broker.catalog().generation();
                 if self.find_log(broker, key).await?.is_some() {
                     return Ok(());
                 }
-                broker.catalog_changed(generation).await;
+                broker.catalog().changed(generation).await;
             }
         };
         let ready = tokio::time::timeout(STREAM_READY_TIMEOUT, ready).await;
@@ -133,7 +137,10 @@ impl VideoStream {
         key: &StreamKey,
     ) -> Result<Option<Log>, RouteError> {
         let region = internal_region(&key.region);
-        let found = broker.find_stream(key.account, &region, &self.log).await?;
+        let found = broker
+            .streams()
+            .find(key.account, &region, &self.log)
+            .await?;
         let found = found.filter(|stream| stream.row.status() != StreamStatus::Creating);
         Ok(found.and_then(Log::from_stream))
     }
@@ -157,7 +164,7 @@ impl VideoStream {
                 retention_hours: hours,
                 ..log.stream.row.clone()
             };
-            if broker.change_stream(row).await?.is_ok() {
+            if broker.streams().change(row).await?.is_ok() {
                 return Ok(());
             }
             broker.catch_up_catalog().await?;
@@ -173,7 +180,7 @@ impl VideoStream {
     ) -> Result<(), RouteError> {
         if let Some(log) = self.find_log(broker, key).await? {
             // Ignore a rejection, which means that the stream is already deleted.
-            let _ = broker.delete_stream(&log.stream).await?;
+            let _ = broker.streams().delete(&log.stream).await?;
         }
         Ok(())
     }

@@ -113,6 +113,7 @@ impl Recording {
         let ends = self
             .store
             .broker()
+            .streams()
             .shard_ends(&self.log.entries, Some(oldest));
         let ends = ends.await?;
         Ok(Index {
@@ -241,7 +242,9 @@ impl Recording {
         wait: Duration,
     ) -> Result<Option<Fragment>, RouteError> {
         let broker = self.store.broker();
-        let read = broker.await_shard(&self.log.entries, position, 1, 1, wait);
+        let read = broker
+            .streams()
+            .await_shard(&self.log.entries, position, 1, 1, wait);
         let read = read.await?;
         Ok(read.records.first().and_then(Fragment::read))
     }
@@ -273,7 +276,7 @@ impl Recording {
         from: u64,
         max: usize,
     ) -> Result<Vec<Record>, RouteError> {
-        let read = self.store.broker().await_shard(
+        let read = self.store.broker().streams().await_shard(
             shard,
             from,
             max,

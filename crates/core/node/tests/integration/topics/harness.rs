@@ -39,7 +39,7 @@ pub(crate) async fn create_topic(
             .collect(),
         ..TopicRow::default()
     };
-    let created = broker.create_topic(row).await.expect("a leader");
+    let created = broker.topics().create(row).await.expect("a leader");
     created.expect("a new name")
 }
 
@@ -54,7 +54,7 @@ pub(crate) async fn create_queue(broker: &Broker, name: &str) -> Arc<Queue> {
         attributes: fifo.into_iter().collect(),
         ..CreateQueue::default()
     };
-    let created = broker.create_queue(command).await.expect("a leader");
+    let created = broker.queues().create(command).await.expect("a leader");
     created.expect("a new name")
 }
 
@@ -71,6 +71,7 @@ pub(crate) fn queue_subscription(topic: &Topic, queue: &Queue) -> SubscriptionRo
 pub(crate) async fn subscribe(broker: &Broker, topic: &Topic, queue: &Queue) -> SubscriptionRow {
     loop {
         match broker
+            .topics()
             .subscribe(queue_subscription(topic, queue), None)
             .await
         {
@@ -87,7 +88,8 @@ pub(crate) async fn destinations(broker: &Broker, subscribers: &Subscribers) -> 
     for subscription in &subscribers.subscriptions {
         let name: QueueName = subscription.row.endpoint.parse().expect("a name");
         let queue = broker
-            .find_queue(AccountId::DEFAULT, &Region::us_east_1(), &name)
+            .queues()
+            .find(AccountId::DEFAULT, &Region::us_east_1(), &name)
             .await
             .expect("a leader")
             .expect("the queue");
@@ -109,7 +111,7 @@ pub(crate) async fn publish(broker: &Broker, topic: &Topic, number: u64, group: 
     let mut message_id = [0; 16];
     message_id[..8].copy_from_slice(&number.to_be_bytes());
     loop {
-        let Some(subscribers) = broker.subscribers(topic.row.topic) else {
+        let Some(subscribers) = broker.topics().subscribers(topic.row.topic) else {
             broker.catch_up_catalog().await.expect("a leader");
             continue;
         };
@@ -121,7 +123,11 @@ pub(crate) async fn publish(broker: &Broker, topic: &Topic, number: u64, group: 
             destinations: destinations(broker, &subscribers).await,
             span: None,
         };
-        match broker.publish(&subscribers.topic, &[message]).await {
+        match broker
+            .topics()
+            .publish(&subscribers.topic, &[message])
+            .await
+        {
             Ok(published) => return published[0].position,
             Err(PublishError::Stale) => {}
             Err(PublishError::Route(RouteError::Unavailable)) if topic.is_fifo() => {}
@@ -142,14 +148,19 @@ pub(crate) async fn receive_all(broker: &Broker, queue: &Arc<Queue>, count: usiz
             attempt: None,
             wait_ms: 1_000,
         };
-        let received = match broker.receive(queue, options).await {
+        let received = match broker.queues().receive(queue, options).await {
             Ok(received) => received.messages,
             Err(RouteError::Unavailable) => continue,
             Err(error) => panic!("{error}"),
         };
         let receipts: Vec<_> = received.iter().map(|m| m.receipt).collect();
         got.extend(received.into_iter().map(|m| m.record.payload));
-        while broker.delete(queue, &receipts).await.is_err() {
+        while broker
+            .queues()
+            .delete_messages(queue, &receipts)
+            .await
+            .is_err()
+        {
             assert!(started.elapsed() < TIMEOUT, "{}: no delete", queue.name);
         }
     }
@@ -174,7 +185,12 @@ pub(crate) async fn assert_drained(nodes: &[Node], queues: &[Arc<Queue>]) {
         }
     }
     for queue in queues {
-        let counts = nodes[0].broker().counts(queue).await.expect("counts");
+        let counts = nodes[0]
+            .broker()
+            .queues()
+            .counts(queue)
+            .await
+            .expect("counts");
         assert_eq!(counts.ready + counts.in_flight, 0, "{}", queue.name);
     }
 }

@@ -16,7 +16,10 @@ async fn oversized_publish_is_split_for_standard_topics_and_rejected_for_fifo() 
         let topic = create_topic(&broker, name, &[]).await;
         let queue = create_queue(&broker, name).await;
         subscribe(&broker, &topic, &queue).await;
-        let subscribers = broker.subscribers(topic.row.topic).expect("the topic");
+        let subscribers = broker
+            .topics()
+            .subscribers(topic.row.topic)
+            .expect("the topic");
         let mut destination = destinations(&broker, &subscribers).await.remove(0);
         destination.suffix = vec![b'x'; SUFFIX_BYTES].into();
         let messages = [(1, DESTINATION_COUNT), (2, 0), (3, 1)].map(|(id, count)| Outgoing {
@@ -27,7 +30,7 @@ async fn oversized_publish_is_split_for_standard_topics_and_rejected_for_fifo() 
             destinations: vec![destination.clone(); count],
             span: None,
         });
-        let result = broker.publish(&subscribers.topic, &messages).await;
+        let result = broker.topics().publish(&subscribers.topic, &messages).await;
         let delivered = if topic.is_fifo() {
             assert_eq!(result, Err(PublishError::TooLarge));
             0
@@ -39,7 +42,7 @@ async fn oversized_publish_is_split_for_standard_topics_and_rejected_for_fifo() 
         };
         assert_drained(&nodes, &[]).await;
         assert_eq!(
-            broker.counts(&queue).await.expect("counts").ready,
+            broker.queues().counts(&queue).await.expect("counts").ready,
             delivered
         );
     }

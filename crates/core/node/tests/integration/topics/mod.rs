@@ -31,7 +31,9 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
         let created = subscribe(&brokers[n % 3], &topic, &queue).await;
         queues.push(queue);
         publish(&brokers[(n + 1) % 3], &topic, n as u64, "").await;
-        let again = brokers[(n + 2) % 3].subscribe(queue_subscription(&topic, &queues[n]), None);
+        let again = brokers[(n + 2) % 3]
+            .topics()
+            .subscribe(queue_subscription(&topic, &queues[n]), None);
         let again = again.await.expect("a leader").expect("the resource exists");
         assert_eq!((again.row, again.existed), (created, true));
     }
@@ -45,22 +47,33 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
     }
     assert_drained(&nodes, &queues).await;
     // A deleted subscription gets no more messages, and a deleted topic accepts no more.
-    let subscribers = brokers[0].subscribers(topic.row.topic).expect("the topic");
+    let subscribers = brokers[0]
+        .topics()
+        .subscribers(topic.row.topic)
+        .expect("the topic");
     let first = &subscribers.subscriptions[0].row;
-    let before = brokers[2].subscribers(topic.row.topic).expect("the topic");
+    let before = brokers[2]
+        .topics()
+        .subscribers(topic.row.topic)
+        .expect("the topic");
     let cached: Arc<AtomicU64> = before.extension().expect("a new cache entry");
-    let left = brokers[1].unsubscribe(topic.row.topic, first.number, 0);
+    let left = brokers[1]
+        .topics()
+        .unsubscribe(topic.row.topic, first.number, 0);
     left.await.expect("a leader").expect("the resource exists");
     publish(&brokers[2], &topic, 99, "").await;
     // A value that is cached for the topic remains cached after the topic's version changes.
-    let after = brokers[2].subscribers(topic.row.topic).expect("the topic");
+    let after = brokers[2]
+        .topics()
+        .subscribers(topic.row.topic)
+        .expect("the topic");
     assert!(after.topic.row.version > before.topic.row.version);
     let still: Arc<AtomicU64> = after.extension().expect("the same type");
     assert!(Arc::ptr_eq(&still, &cached));
     assert_eq!(after.extension::<Arc<u64>>(), None, "it is of another type");
     let mut last = receive_all(&brokers[0], &queues[1], 1).await;
     assert_eq!(last.pop(), message_bodies(&queues[1], 99..100).pop());
-    let deleted = brokers[2].delete_topic(&topic).await;
+    let deleted = brokers[2].topics().delete(&topic).await;
     deleted.expect("a leader").expect("the resource exists");
     let message = Outgoing {
         message_id: [9; 16],
@@ -70,10 +83,15 @@ async fn subscription_on_one_node_receives_the_next_publish_on_another() {
         destinations: Vec::new(),
         span: None,
     };
-    let rejected = brokers[0].publish(&subscribers.topic, &[message]).await;
+    let rejected = brokers[0]
+        .topics()
+        .publish(&subscribers.topic, &[message])
+        .await;
     assert_eq!(rejected, Err(PublishError::Route(RouteError::NoSuchTopic)));
     let region = Region::us_east_1();
-    let lookup = brokers[0].find_topic(AccountId::DEFAULT, &region, "news");
+    let lookup = brokers[0]
+        .topics()
+        .find(AccountId::DEFAULT, &region, "news");
     assert!(lookup.await.expect("a leader").is_none());
     for node in nodes {
         node.shutdown().await;
@@ -141,38 +159,56 @@ async fn deleted_destination_does_not_block_delivery_to_an_https_subscription() 
         token: Bytes::copy_from_slice(&token),
         ..row
     };
-    let created = broker.subscribe(pending, None).await.expect("a leader");
+    let created = broker
+        .topics()
+        .subscribe(pending, None)
+        .await
+        .expect("a leader");
     let mut row = created.expect("the topic exists").row;
     assert_eq!(row.queue, 0);
-    let subscribers = broker.subscribers(topic.row.topic).expect("the topic");
+    let subscribers = broker
+        .topics()
+        .subscribers(topic.row.topic)
+        .expect("the topic");
     assert!(subscribers.subscriptions.is_empty(), "it is not confirmed");
-    let found = broker.find_subscription_by_token(&token).await;
+    let found = broker.topics().find_subscription_by_token(&token).await;
     let found = found.expect("a leader").expect("a pending subscription");
     assert_eq!(found.number, row.subscription);
     row.token = Bytes::new();
     let timeout = ("VisibilityTimeout".to_owned(), "60".to_owned());
-    let confirmed = broker.set_subscription(row.clone(), Some([timeout].into()));
+    let confirmed = broker
+        .topics()
+        .set_subscription(row.clone(), Some([timeout].into()));
     let confirmed = confirmed
         .await
         .expect("a leader")
         .expect("the resource exists")
         .row;
-    let stale = broker.set_subscription(row, None).await.expect("a leader");
+    let stale = broker
+        .topics()
+        .set_subscription(row, None)
+        .await
+        .expect("a leader");
     assert_eq!(stale, Err(CatalogError::Changed));
     let delivery = broker
-        .queue(levada_types::ResourceId(confirmed.queue))
+        .queues()
+        .get(levada_types::ResourceId(confirmed.queue))
         .expect("a delivery queue");
     assert_eq!(delivery.subscription, Some(confirmed.subscription));
     let found = broker
-        .find_queue(delivery.account, &delivery.region, &delivery.name)
+        .queues()
+        .find(delivery.account, &delivery.region, &delivery.name)
         .await;
     assert!(found.expect("a leader").is_none());
-    let all = broker.queues(delivery.account, &delivery.region, "", None, 9);
+    let all = broker
+        .queues()
+        .list(delivery.account, &delivery.region, "", None, 9);
     let names: BTreeSet<String> = all.iter().map(|queue| queue.name.to_string()).collect();
     assert_eq!(names, BTreeSet::from(["gone".to_owned()]));
     let deleted_queue = all[0].clone();
     broker
-        .delete_queue(&deleted_queue)
+        .queues()
+        .delete(&deleted_queue)
         .await
         .expect("a leader")
         .expect("the resource exists");
@@ -184,7 +220,10 @@ async fn deleted_destination_does_not_block_delivery_to_an_https_subscription() 
         numbered: false,
         replay: 0,
     };
-    let subscribers = broker.subscribers(topic.row.topic).expect("the topic");
+    let subscribers = broker
+        .topics()
+        .subscribers(topic.row.topic)
+        .expect("the topic");
     for n in 0..3_u8 {
         let message = Outgoing {
             message_id: [n; 16],
@@ -194,13 +233,16 @@ async fn deleted_destination_does_not_block_delivery_to_an_https_subscription() 
             destinations: vec![to(&deleted_queue), to(&delivery)],
             span: None,
         };
-        let published = broker.publish(&subscribers.topic, &[message]).await;
+        let published = broker
+            .topics()
+            .publish(&subscribers.topic, &[message])
+            .await;
         assert_eq!(published.expect("a leader").len(), 1);
     }
     let dead_letter_queue = create_queue(&broker, "letters").await;
     let mut got = Vec::new();
     while got.len() < 3 {
-        for (queue, partition) in broker.next_ready_partitions().await {
+        for (queue, partition) in broker.queues().next_ready_partitions().await {
             assert_eq!(queue.id, delivery.id);
             let options = ReceiveOptions {
                 messages_max: 10,
@@ -209,12 +251,18 @@ async fn deleted_destination_does_not_block_delivery_to_an_https_subscription() 
                 wait_ms: 0,
             };
             let received = broker
+                .queues()
                 .receive_from_partition(&queue, partition, options)
                 .await;
             for message in received.expect("a leader").messages {
                 let id = [got.len() as u8; 16];
-                let moved =
-                    broker.move_claimed(&queue, message.receipt, "", &dead_letter_queue, id);
+                let moved = broker.queues().move_claimed(
+                    &queue,
+                    message.receipt,
+                    "",
+                    &dead_letter_queue,
+                    id,
+                );
                 assert!(moved.await.expect("a leader"), "it was claimed here");
                 got.push(message.record.payload);
             }
@@ -242,7 +290,10 @@ async fn publish_once_repeated_on_every_node_delivers_each_message_once() {
     subscribe(&brokers[0], &topic, &queue).await;
     for broker in &brokers {
         broker.catch_up_catalog().await.expect("a leader");
-        let subscribers = broker.subscribers(topic.row.topic).expect("the topic");
+        let subscribers = broker
+            .topics()
+            .subscribers(topic.row.topic)
+            .expect("the topic");
         for number in [1, 2] {
             let message = Outgoing {
                 message_id: [number; 16],
@@ -252,7 +303,10 @@ async fn publish_once_repeated_on_every_node_delivers_each_message_once() {
                 destinations: destinations(broker, &subscribers).await,
                 span: None,
             };
-            let published = broker.publish_once(&subscribers.topic, &message).await;
+            let published = broker
+                .topics()
+                .publish_once(&subscribers.topic, &message)
+                .await;
             assert_eq!(published.expect("a leader")[0].message_id, [number; 16][..]);
         }
     }

@@ -22,15 +22,19 @@ async fn replay_delivers_archived_then_new_messages_in_order() {
     for n in 0..10 {
         positions.push(publish(&broker, &topic, n, "g").await);
     }
-    let read = broker.read_archive(&topic, 0, 4, 1 << 20).await;
+    let read = broker.topics().read_archive(&topic, 0, 4, 1 << 20).await;
     let read = read.expect("the archive exists");
     let bodies: Vec<Bytes> = read.records.iter().map(|r| r.payload.clone()).collect();
     assert_eq!(bodies.last(), Some(&Bytes::from_static(b"message 3")));
-    let ends = broker.archive_ends(&topic, None).await.expect("a leader");
+    let ends = broker
+        .topics()
+        .archive_ends(&topic, None)
+        .await
+        .expect("a leader");
     assert_eq!((ends.horizon, ends.next), (1, 11));
     let queue = create_queue(&broker, "late.fifo").await;
     let row = subscribe(&broker, &topic, &queue).await;
-    assert!(broker.leads_archive(&topic));
+    assert!(broker.topics().leads_archive(&topic));
     // Replay from the sixth message on, three at a time. One more message is published during the replay.
     let mut step = Replay {
         subscription: row.subscription,
@@ -39,12 +43,16 @@ async fn replay_delivers_archived_then_new_messages_in_order() {
         ..Replay::default()
     };
     let mut done = broker
+        .topics()
         .replay(&topic, step.clone())
         .await
         .expect("the replay starts");
     publish(&broker, &topic, 10, "g").await;
     while done.status() == ReplayStatus::UnderWay {
-        let read = broker.read_archive(&topic, done.next, 3, 1 << 20).await;
+        let read = broker
+            .topics()
+            .read_archive(&topic, done.next, 3, 1 << 20)
+            .await;
         let read = read.expect("the archive exists");
         let to = Destination {
             subscription: row.subscription,
@@ -56,15 +64,21 @@ async fn replay_delivers_archived_then_new_messages_in_order() {
         };
         let messages = read.records.iter().map(|record| ReplayedMessage {
             position: record.position,
-            destination: broker.find_replay_destination(&topic, &to, &record.group),
+            destination: broker
+                .topics()
+                .find_replay_destination(&topic, &to, &record.group),
         });
         step.messages = messages.collect();
         step.after = done.next;
         step.through = read.next - 1;
-        done = broker.replay(&topic, step.clone()).await.expect("a leader");
+        done = broker
+            .topics()
+            .replay(&topic, step.clone())
+            .await
+            .expect("a leader");
     }
     assert_eq!(done.status(), ReplayStatus::Done);
-    let seen = broker.replay_of(&topic, row.subscription);
+    let seen = broker.topics().replay_of(&topic, row.subscription);
     assert_eq!(seen.map(|seen| seen.next), Some(12));
     publish(&broker, &topic, 11, "g").await;
     let got = receive_all(&broker, &queue, 7).await;
@@ -78,11 +92,13 @@ async fn replay_delivers_archived_then_new_messages_in_order() {
 /// Replays the next five archived messages to a subscription, as the replay worker does.
 async fn replay_step(broker: &Broker, topic: &Topic, number: u64, queue: &Arc<Queue>) {
     let known = broker
+        .topics()
         .replay_of(topic, number)
         .filter(|known| known.next != 0);
     let mut step = Replay {
         subscription: number,
         replay: broker
+            .topics()
             .subscribers(topic.row.topic)
             .expect("the topic")
             .subscriptions[0]
@@ -92,7 +108,11 @@ async fn replay_step(broker: &Broker, topic: &Topic, number: u64, queue: &Arc<Qu
         ..Replay::default()
     };
     if let Some(known) = known {
-        let Ok(read) = broker.read_archive(topic, known.next, 5, 1 << 20).await else {
+        let Ok(read) = broker
+            .topics()
+            .read_archive(topic, known.next, 5, 1 << 20)
+            .await
+        else {
             return;
         };
         let to = Destination {
@@ -105,14 +125,16 @@ async fn replay_step(broker: &Broker, topic: &Topic, number: u64, queue: &Arc<Qu
         };
         let messages = read.records.iter().map(|record| ReplayedMessage {
             position: record.position,
-            destination: broker.find_replay_destination(topic, &to, &record.group),
+            destination: broker
+                .topics()
+                .find_replay_destination(topic, &to, &record.group),
         });
         step.messages = messages.collect();
         step.after = known.next;
         step.through = read.next - 1;
     }
     // Ignore errors: the next call reads the replay's progress again, and retries from there.
-    let _ = broker.replay(topic, step).await;
+    let _ = broker.topics().replay(topic, step).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -129,7 +151,7 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
         replay: 1,
         ..queue_subscription(&topic, &queue)
     };
-    let created = nodes[1].broker().subscribe(row, None).await;
+    let created = nodes[1].broker().topics().subscribe(row, None).await;
     let row = created.expect("a leader").expect("the topic exists").row;
     assert_eq!(row.replay, row.version, "the catalog assigns the replay ID");
     // A message that is published before the replay's first batch must be delivered by the replay.
@@ -141,11 +163,11 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
         let (broker, topic, queue, limit) =
             (node.broker(), topic.clone(), queue.clone(), limit.clone());
         workers.push(tokio::spawn(async move {
-            let mut watch = broker.watch_replays();
+            let mut watch = broker.topics().watch_replays();
             loop {
                 watch.mark_seen();
-                for due in broker.unfinished_replays() {
-                    let known = broker.replay_of(&topic, due.number);
+                for due in broker.topics().unfinished_replays() {
+                    let known = broker.topics().replay_of(&topic, due.number);
                     if known.is_none_or(|known| known.next < limit.load(Ordering::Relaxed)) {
                         replay_step(&broker, &topic, due.number, &queue).await;
                     }
@@ -156,7 +178,10 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
     }
     let observer = nodes[0].broker();
     loop {
-        let progress = observer.replay_progress(&topic, number, row.replay).await;
+        let progress = observer
+            .topics()
+            .replay_progress(&topic, number, row.replay)
+            .await;
         let progress = progress.expect("a leader");
         assert_eq!(
             (progress.status(), progress.live_from),
@@ -167,7 +192,7 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    let leads = |node: &Node| node.broker().leads_archive(&topic);
+    let leads = |node: &Node| node.broker().topics().leads_archive(&topic);
     let leader = nodes.iter().position(leads).expect("a leader");
     workers.remove(leader).abort();
     nodes[leader].replicas().shutdown().await;
@@ -187,13 +212,14 @@ async fn replay_resumes_from_its_position_after_leader_crash() {
     assert_drained(&nodes, &[queue]).await;
     let progress = nodes[1]
         .broker()
+        .topics()
         .replay_progress(&topic, number, row.replay)
         .await;
     assert_eq!(progress.expect("a leader").status(), ReplayStatus::Done);
     assert!(
         nodes
             .iter()
-            .all(|node| node.broker().unfinished_replays().is_empty())
+            .all(|node| node.broker().topics().unfinished_replays().is_empty())
     );
     workers.iter().for_each(|worker| worker.abort());
     for node in nodes {

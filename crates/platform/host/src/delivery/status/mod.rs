@@ -77,7 +77,9 @@ impl Status {
                 .for_each(|entry| state.table.merge(entry));
             changed.notify_one();
         };
-        broker.on_broadcast(Channel::DeliveryStatus, Box::new(merge));
+        broker
+            .peers()
+            .on_broadcast(Channel::DeliveryStatus, Box::new(merge));
         status
     }
 
@@ -215,6 +217,7 @@ impl Status {
                 .flat_map(serde_json::to_vec)
             {
                 self.broker
+                    .peers()
                     .broadcast(Channel::DeliveryStatus, &report.into());
             }
             sleep(REPORT_INTERVAL_MIN).await;

@@ -45,7 +45,7 @@ async fn delete(host: &Host, batches: &[Deletion]) {
         receipts.extend_from_slice(&batch.receipts);
     }
     let is_retryable = |error: &RouteError| !matches!(error, RouteError::NoSuchQueue);
-    let delete = || host.broker().delete(queue, &receipts);
+    let delete = || host.broker().queues().delete_messages(queue, &receipts);
     match RETRY.run(delete, is_retryable).await {
         Ok(_) => {
             for parent in batches.iter().flat_map(|batch| &batch.spans) {

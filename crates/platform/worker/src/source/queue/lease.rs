@@ -55,7 +55,10 @@ impl QueueSource {
             return Ok(vec![false; handles.len()]);
         };
         let receipts: Vec<_> = handles.iter().filter_map(Handle::local).collect();
-        let results = host.broker().renew_visibility(queue, &receipts, timeout);
+        let results = host
+            .broker()
+            .queues()
+            .renew_visibility(queue, &receipts, timeout);
         let is_lost = |result| {
             matches!(
                 result,
@@ -70,7 +73,7 @@ impl QueueSource {
     pub(super) async fn release(&self, host: &Host, handles: &[Handle]) {
         if let Some(queue) = self.queue() {
             let receipts: Vec<_> = handles.iter().filter_map(Handle::local).collect();
-            host.broker().release(queue.id, &receipts);
+            host.broker().queues().release(queue.id, &receipts);
         } else {
             // After an error, the lease expires.
             let _ = self.hide(host, handles, Duration::ZERO).await;

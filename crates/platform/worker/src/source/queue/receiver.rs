@@ -107,7 +107,7 @@ pub async fn receive_partition(
     copies: usize,
 ) -> Result<Vec<Buffer<ReceivedMessage>>, RouteError> {
     let broker = host.broker();
-    let resident = || broker.resident_bytes(queue.id, &[partition]);
+    let resident = || broker.queues().resident_bytes(queue.id, &[partition]);
     let mut estimate = Estimate {
         owner,
         copies,
@@ -119,13 +119,15 @@ pub async fn receive_partition(
         // The queue may have grown during the wait.
         estimate.total_bytes = estimate.total_bytes.and_then(|_| resident());
         if estimate.try_grow(&host.memory.input, &mut permit, estimate.bytes(max)) {
-            let received = broker.receive_from_partition(queue, partition, options(max));
+            let received = broker
+                .queues()
+                .receive_from_partition(queue, partition, options(max));
             let mut messages = received.await?.messages;
             let cost = |message: &ReceivedMessage| estimate.cost(message.record.payload.len());
             let costs: Vec<_> = messages.iter().map(cost).collect();
             let excess = messages.split_off(estimate.fit(&host.memory.input, &mut permit, &costs));
             let receipts: Vec<_> = excess.iter().map(|message| message.receipt).collect();
-            broker.release(queue.id, &receipts);
+            broker.queues().release(queue.id, &receipts);
             if !messages.is_empty() || excess.is_empty() {
                 let hold = |(message, cost)| permit.split(cost).hold(message);
                 return Ok(messages.into_iter().zip(costs).map(hold).collect());
@@ -173,7 +175,10 @@ impl Receiver {
         match source {
             QueueSource::Internal(queue) | QueueSource::Local(queue) => {
                 let (broker, was_empty) = (self.host.broker(), std::mem::take(&mut self.was_empty));
-                broker.await_claimable(queue, was_empty, WAIT_MAX).await?;
+                broker
+                    .queues()
+                    .await_claimable(queue, was_empty, WAIT_MAX)
+                    .await?;
             }
             QueueSource::Remote(queue) => {
                 let max = if self.is_probe(source) {
@@ -197,8 +202,9 @@ impl Receiver {
         let broker = self.host.broker();
         let total_bytes = match source.queue() {
             Some(queue) if !self.was_short => broker
-                .queue(queue.id)
-                .and_then(|queue| broker.resident_bytes(queue.id, &queue.partitions)),
+                .queues()
+                .get(queue.id)
+                .and_then(|queue| broker.queues().resident_bytes(queue.id, &queue.partitions)),
             _ => self.is_probe(source).then_some(PROBE_BYTES),
         };
         Estimate {
@@ -385,7 +391,7 @@ async fn receive(
 ) -> Result<Vec<(Handle, Message)>, DeliveryError> {
     Ok(match source {
         QueueSource::Internal(queue) => {
-            let received = host.broker().receive(queue, options(max)).await?;
+            let received = host.broker().queues().receive(queue, options(max)).await?;
             let convert = |received: ReceivedMessage| {
                 let message = Message {
                     credit: Credit::of_message(queue, &received.record),

@@ -61,7 +61,7 @@ impl<P: Progress> Start<P> {
         broker: &Broker,
         shard: &ShardRow,
     ) -> Result<Checkpoint<P>, RouteError> {
-        let stored = broker.checkpoint(&self.reader, &self.name).await?;
+        let stored = broker.checkpoints().get(&self.reader, &self.name).await?;
         self.resume(shard, stored)
     }
 
@@ -105,7 +105,8 @@ impl<P: Progress> Checkpoint<P> {
         let previous = self.stored.replace(value.clone());
         let is_stored = previous == self.stored
             || broker
-                .set_checkpoint(&self.reader, &self.name, value, previous)
+                .checkpoints()
+                .set(&self.reader, &self.name, value, previous)
                 .await?;
         is_stored.then_some(()).ok_or(Stop::Reload)
     }

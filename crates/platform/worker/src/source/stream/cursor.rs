@@ -85,9 +85,13 @@ impl<'a> ShardSource<'a> {
             .records
             .min(usize::try_from(end - from).unwrap_or(usize::MAX));
         let mut read = if STALE_READ_CANARY.load(Ordering::Relaxed) {
-            broker.read_shard(shard, from, count, limit.bytes).await?
+            broker
+                .streams()
+                .read_shard(shard, from, count, limit.bytes)
+                .await?
         } else {
             broker
+                .streams()
                 .read_shard_current(shard, from, count, limit.bytes)
                 .await?
         };
@@ -111,9 +115,10 @@ impl<'a> ShardSource<'a> {
         mut memory: Permit,
         limit: BatchLimit,
     ) -> Result<Buffer<ShardRead>, RouteError> {
-        let read = self
-            .broker
-            .read_shard(self.shard, self.next, limit.records, limit.bytes);
+        let read =
+            self.broker
+                .streams()
+                .read_shard(self.shard, self.next, limit.records, limit.bytes);
         let mut read = read.await?;
         self.advance(&read);
         let bytes: usize = read.records.iter().map(|record| record.payload.len()).sum();

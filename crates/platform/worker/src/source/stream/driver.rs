@@ -76,7 +76,7 @@ where
 
     pub(super) async fn run(&mut self) {
         let route = Arc::clone(&self.route);
-        let mut watch = route.host.broker().watch_stream(route.reader.stream);
+        let mut watch = route.host.broker().streams().watch(route.reader.stream);
         let admission = Arc::new(Semaphore::new(STARTING_TASKS_MAX));
         while let Some(config) = route.configs.current() {
             let mut changed = std::pin::pin!(route.configs.changed(&config));

@@ -40,7 +40,7 @@ impl ExpiredShards {
         {
             return Ok(());
         }
-        let stored = broker.checkpoint(reader, CHECKPOINT).await?;
+        let stored = broker.checkpoints().get(reader, CHECKPOINT).await?;
         let previous = stored
             .as_ref()
             .map(|stored| decode_row("checkpoint of reader", reader, stored))
@@ -53,7 +53,8 @@ impl ExpiredShards {
         let value = serde_json::to_vec(&closed).unwrap_or_default().into();
         let is_stored = closed == previous
             || broker
-                .set_checkpoint(reader, CHECKPOINT, value, stored)
+                .checkpoints()
+                .set(reader, CHECKPOINT, value, stored)
                 .await?;
         self.0 = is_stored.then_some(closed);
         Ok(())

@@ -83,7 +83,7 @@ impl LagMeter {
 
     /// The stream with this ID.
     pub fn stream(&self, id: u64) -> Option<Arc<Stream>> {
-        let load = || self.broker.stream_by_id(id);
+        let load = || self.broker.streams().get(id);
         self.cache().streams.entry(id).or_insert_with(load).clone()
     }
 
@@ -145,7 +145,8 @@ impl LagMeter {
         while !pending.is_empty() {
             let read = self
                 .broker
-                .checkpoints(&reader, after.as_deref(), PAGE_CHECKPOINTS);
+                .checkpoints()
+                .list(&reader, after.as_deref(), PAGE_CHECKPOINTS);
             let page = self.request(Dependency::Checkpoints, read).await?;
             if page.is_empty() {
                 break;
@@ -202,7 +203,7 @@ impl LagMeter {
     pub async fn ends(&self, shard: &ShardRow) -> Option<ShardEnds> {
         let cell = Arc::clone(self.cache().ends.entry(shard.log).or_default());
         let read = || {
-            let ends = self.broker.shard_ends(shard, None);
+            let ends = self.broker.streams().shard_ends(shard, None);
             self.request(Dependency::Leader(shard.partition), ends)
         };
         *cell.get_or_init(read).await
@@ -218,7 +219,10 @@ impl LagMeter {
         let at_ms = match known {
             Some(at_ms) => at_ms,
             None => {
-                let read = self.broker.read_shard_current(shard, position, 1, 1);
+                let read = self
+                    .broker
+                    .streams()
+                    .read_shard_current(shard, position, 1, 1);
                 let read = self.request(Dependency::Records(shard.partition), read);
                 read.await?.records.first()?.sent_at
             }

@@ -177,6 +177,7 @@ def lose_writes_during_a_pause(cluster, directory, elections):
     revert(node, old)
     lagging.launch()
     node.start()
+    lagging.wait_ready()
     return queues, paused_terms
 
 

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use levada_router::{Router, proto};
-use levada_rpc::Peer;
 use levada_types::{NodeId, PartitionId};
 use tokio::time::Instant;
 
@@ -118,11 +117,11 @@ impl LocalHealth {
     }
 
     pub(crate) fn report(&self, router: &Router) -> proto::MemberHealth {
-        let members = router.members().peers().members();
-        let select = |test: fn(&Peer) -> bool| {
-            let selected = members.iter().filter(|(_, peer)| test(peer));
-            selected.map(|(node, _)| node.0).collect()
-        };
+        let peers = router.members().peers();
+        let relayed = peers
+            .members()
+            .into_iter()
+            .filter(|(_, peer)| peer.relayed_duration() >= Some(REPORT_RELAY_AFTER));
         let unready = self.unready.as_ref();
         let unready = unready.filter(|unready| unready.since.elapsed() >= REPORT_UNREADY_AFTER);
         proto::MemberHealth {
@@ -132,8 +131,13 @@ impl LocalHealth {
                 .iter()
                 .map(|partition| partition.0)
                 .collect(),
-            relayed: select(|peer| peer.relayed_duration() >= Some(REPORT_RELAY_AFTER)),
-            reverted: select(Peer::is_reverted),
+            relayed: relayed.map(|(node, _)| node.0).collect(),
+            reverted: peers
+                .roster()
+                .reverted_members()
+                .iter()
+                .map(|node| node.0)
+                .collect(),
             diverged: self.diverged.clone(),
         }
     }

@@ -89,11 +89,26 @@ impl CommitGuard {
         }
     }
 
-    /// Returns false for all requests of a current leader, once one has shown that it lacks a committed entry.
-    pub(crate) fn accepts_append(
+    /// Returns the request that Raft may process, if any.
+    pub(crate) fn admit(
         self: &Arc<Self>,
-        request: &AppendEntriesRequest<TypeConfig>,
-    ) -> bool {
+        mut request: AppendEntriesRequest<TypeConfig>,
+    ) -> Option<AppendEntriesRequest<TypeConfig>> {
+        let last = request
+            .entries
+            .last()
+            .map(|entry| entry.log_id)
+            .or(request.prev_log_id);
+        // A request that ends before the committed entry does not show that the leader has it. Raft would store the
+        // commit index of another history, and pass it on as the next leader.
+        let is_inconclusive = last.map(|id| id.index) < self.lock().committed.map(|id| id.index);
+        let is_accepted = self.accepts(&request);
+        request.leader_commit.take_if(|_| is_inconclusive);
+        is_accepted.then_some(request)
+    }
+
+    /// Returns false for all requests of a current leader, once one has shown that it lacks a committed entry.
+    fn accepts(self: &Arc<Self>, request: &AppendEntriesRequest<TypeConfig>) -> bool {
         let mut state = self.lock();
         let Some(committed) = state.committed else {
             return true;
@@ -254,14 +269,25 @@ mod tests {
             entries: Vec::new(),
             leader_commit: None,
         };
-        assert!(guard.accepts_append(&request(7, id(7, 11))));
-        assert!(guard.accepts_append(&request(5, id(5, 10))));
-        assert!(!guard.accepts_append(&request(7, id(7, 10))));
+        assert!(guard.accepts(&request(7, id(7, 11))));
+        assert!(guard.accepts(&request(5, id(5, 10))));
+        assert!(!guard.accepts(&request(7, id(7, 10))));
         assert!(
-            !guard.accepts_append(&request(7, id(3, 9))),
+            !guard.accepts(&request(7, id(3, 9))),
             "it would count as a confirmation"
         );
-        assert!(guard.accepts_append(&request(8, id(8, 11))));
+        assert!(guard.accepts(&request(8, id(8, 11))));
+        let commit_after = |prev| {
+            let request = AppendEntriesRequest {
+                leader_commit: Some(id(8, 30)),
+                ..request(8, prev)
+            };
+            guard.admit(request).unwrap().leader_commit
+        };
+        assert_eq!(
+            [id(3, 9), id(4, 10)].map(commit_after),
+            [None, Some(id(8, 30))]
+        );
         while guard.is_verifying.load(Ordering::Relaxed) {
             tokio::task::yield_now().await;
         }

@@ -50,9 +50,6 @@ pub(crate) struct PeerStatus {
     pub(crate) dialled: AtomicBool,
     /// The peer process that the last dial reached and rejected, and the reason.
     pub(crate) rejection: watch::Sender<Option<(Remote, Verdict)>>,
-    /// Whether the last process that responded had lost writes. Unlike `rejection`, it stays set while the peer is down,
-    /// because a fenced node does not listen.
-    pub(crate) is_reverted: AtomicBool,
     /// Whether the last handshake found a version before 0.4.0.
     pub(crate) is_outdated: AtomicBool,
     current: RwLock<Option<CurrentConnection>>,
@@ -66,7 +63,6 @@ impl PeerStatus {
             state: watch::Sender::new(PeerState::Connecting),
             dialled: AtomicBool::new(false),
             rejection: watch::Sender::new(None),
-            is_reverted: AtomicBool::new(false),
             is_outdated: AtomicBool::new(false),
             current: RwLock::new(None),
         }

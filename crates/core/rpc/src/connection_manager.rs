@@ -144,9 +144,6 @@ impl ConnectionManager {
                 "rejecting a member whose data directory has lost writes that it had confirmed");
         }
         status.rejection.send_replace(found);
-        if found.is_some() || opened.is_ok() {
-            status.is_reverted.store(found.is_some(), Ordering::Relaxed);
-        }
         let is_outdated = matches!(opened, Err(DialError::Outdated));
         if !status.is_outdated.swap(is_outdated, Ordering::Relaxed) && is_outdated {
             tracing::error!(peer = %status.address, "rejecting a peer: {}", handshake::OUTDATED_PEER);

@@ -220,9 +220,9 @@ impl Peer {
         since.flatten().map(|since| since.elapsed())
     }
 
-    /// Whether the last process at this address was rejected because its data directory has lost writes.
-    pub fn is_reverted(&self) -> bool {
-        self.inner.status.is_reverted.load(Ordering::Relaxed)
+    /// The roster that admits this peer.
+    pub fn roster(&self) -> &Roster {
+        &self.inner.status.roster
     }
 
     /// Whether the peer has lost writes and then accepted new ones, so that a majority must decide whose data is

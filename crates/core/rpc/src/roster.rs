@@ -67,6 +67,9 @@ struct State {
     members: BTreeMap<NodeId, String>,
     /// The last accepted timeline of each peer. Former members are retained, because their old volumes may return.
     known: BTreeMap<u64, Timeline>,
+    /// The members whose last process was rejected because it had lost writes. A fenced node does not listen, so this
+    /// outlasts the connection.
+    reverted: BTreeSet<NodeId>,
     /// The peers that have reported that this node lost writes.
     rejected_by: BTreeSet<NodeId>,
     /// For each member whose write history conflicts with the known one: when it first reported a connected majority.
@@ -87,6 +90,15 @@ impl State {
             writes: writes_min,
             ..known.clone()
         })
+    }
+
+    fn record_verdict(&mut self, node: NodeId, verdict: Verdict) -> Verdict {
+        if matches!(verdict, Verdict::Reverted | Verdict::Diverged)
+            && self.members.contains_key(&node)
+        {
+            self.reverted.insert(node);
+        }
+        verdict
     }
 
     fn store_timeline(&mut self, node: u64, mut timeline: Timeline) {
@@ -164,6 +176,7 @@ impl Roster {
     /// Replaces the members and their addresses.
     pub fn set_members(&self, members: BTreeMap<NodeId, String>) {
         let mut state = self.lock();
+        state.reverted.retain(|node| members.contains_key(node));
         state.rejected_by.retain(|node| members.contains_key(node));
         state
             .superseding
@@ -178,6 +191,18 @@ impl Roster {
     /// The address of a member.
     pub fn address_of(&self, node: NodeId) -> Option<String> {
         self.lock().members.get(&node).cloned()
+    }
+
+    /// The members that were rejected because their data directories have lost writes, and have not rejoined yet.
+    pub fn reverted_members(&self) -> BTreeSet<NodeId> {
+        self.lock().reverted.clone()
+    }
+
+    /// Whether a member with a conflicting history has reported a majority, so that this node will soon be fenced.
+    pub fn is_being_superseded(&self) -> bool {
+        // Otherwise, that member has become unreachable before its majority was confirmed.
+        let is_recent = |since: &Instant| since.elapsed() < 4 * SUPERSEDED_FENCE_DELAY;
+        self.lock().superseding.values().any(is_recent)
     }
 
     /// Records that this process has appended entries from an elected leader since it started.
@@ -276,13 +301,13 @@ impl Roster {
         } else {
             state.superseding.remove(&node);
         }
-        verdict
+        state.record_verdict(node, verdict)
     }
 
     /// Checks a process that has connected to this node, possibly from another address. `is_connected` means that this
     /// node has reached the same process at the member's address.
     pub(crate) fn check_caller(&self, greeting: &Greeting, is_connected: bool) -> Verdict {
-        let state = self.lock();
+        let mut state = self.lock();
         let Remote { node, run } = greeting.sender();
         let writes = greeting.timeline.as_ref().map_or(0, |now| now.writes);
         // A write count below the known one means either a delayed greeting or lost writes. Only a response to this
@@ -293,7 +318,7 @@ impl Roster {
             Verdict::Accepted if !is_confirmed && state.members.contains_key(&node) => {
                 Verdict::Unconfirmed
             }
-            verdict => verdict,
+            verdict => state.record_verdict(node, verdict),
         }
     }
 
@@ -332,6 +357,8 @@ impl Roster {
         match state.known.get_mut(&node.0) {
             Some(known) if known.run() == run => {
                 known.writes = known.writes.max(writes);
+                // The rejected process was a copy.
+                state.reverted.remove(&node);
                 true
             }
             Some(_) => !state.members.contains_key(&node),

@@ -26,9 +26,10 @@ impl Group {
             entries: Vec::new(),
             leader_commit: last,
         };
-        if !self.guard.accepts_append(&append) {
-            return Err("the snapshot lacks entries that this replica has committed".to_owned());
-        }
+        let append = self
+            .guard
+            .admit(append)
+            .ok_or("the snapshot lacks entries that this replica has committed")?;
         let response = self.raft.append_entries(append).await;
         match response.map_err(|e| e.to_string())? {
             Err(AppendError::Conflict { .. }) => {}

@@ -104,6 +104,12 @@ impl Connection {
             sender.add_block(name).await?;
         }
         sender.flush().await?;
+        // A replica cannot always tell that a snapshot is from another history.
+        if self.peer.roster().is_being_superseded() {
+            return Err(invalid_response(io::Error::other(
+                "a majority has continued without this node's entries",
+            )));
+        }
         let end = self.call_bulk(
             method::SNAPSHOT_END,
             proto::SnapshotEnd { transfer }.encode_to_vec(),

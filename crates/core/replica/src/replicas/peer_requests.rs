@@ -141,11 +141,9 @@ impl Replicas {
     ) -> Result<Bytes, RemoteError> {
         let (rpc, to) = network::decode_append(body).map_err(malformed)?;
         self.check_recipient(to)?;
-        if !group.guard.accepts_append(&rpc) {
-            return Err(stopped_error(
-                "the leader lacks entries that this replica has committed",
-            ));
-        }
+        let rpc = group.guard.admit(rpc).ok_or_else(|| {
+            stopped_error("the leader lacks entries that this replica has committed")
+        })?;
         let reply = group
             .raft()
             .append_entries(rpc)
@@ -254,7 +252,7 @@ impl Replicas {
             inbound,
         );
         let guard = group.guard.clone();
-        let requests = requests.take_while(move |request| ready(guard.accepts_append(request)));
+        let requests = requests.scan((), move |(), request| ready(guard.admit(request)));
         let mut replies = std::pin::pin!(group.raft().stream_append(requests));
         while let Some(Ok(reply)) = replies.next().await {
             if outbound

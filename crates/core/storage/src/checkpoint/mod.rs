@@ -104,6 +104,7 @@ impl CheckpointStore {
         private::create_dir(dir)
             .and_then(|()| private::create_dir(&directory.path))
             .map_err(&failed)?;
+        private::restrict_entries(dir);
         let directory_lock = lock_file(&directory.path).map_err(&failed)?;
         // The previous process may have ended before it synced its last rename.
         directory

@@ -194,7 +194,8 @@ backup:
       cpu: 50m
       memory: 64Mi
     limits:
-      memory: 256Mi
+      # A full backup needs about 100 MiB, plus three times the state of the largest partition.
+      memory: 2Gi
   continuous:
     # Runs a continuous backup as a Deployment, independently of backup.enabled. Uses the Secret in backup.secret.
     enabled: false

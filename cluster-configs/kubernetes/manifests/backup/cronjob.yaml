@@ -52,7 +52,7 @@ spec:
                     name: levada-backup
               resources:
                 limits:
-                  memory: 256Mi
+                  memory: 2Gi
                 requests:
                   cpu: 50m
                   memory: 64Mi

@@ -1,33 +1,11 @@
 """A stored row that cannot be decoded is an error, and not a missing resource."""
 
-import json
-import struct
-
 import pytest
 from botocore.exceptions import ClientError
 from support.aws import client
+from support.backup_files import garble
 from support.backups import restored, small_cluster
 from support.operate import levada
-
-
-def crc32c(data):
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ 0x82F63B78 * (crc & 1)
-    return crc ^ 0xFFFFFFFF
-
-
-def overwrite(backup, text):
-    """Replaces text with zero bytes in a backup whose files have one frame each, and corrects the checksums."""
-    manifest = json.loads((backup / "manifest.json").read_text())
-    for partition in manifest["partitions"]:
-        path = backup / partition["file"]
-        body = path.read_bytes()[8:].replace(text, bytes(len(text)))
-        path.write_bytes(struct.pack("<II", len(body), crc32c(body)) + body)
-        partition["crc32c"] = crc32c(path.read_bytes())
-    (backup / "manifest.json").write_text(json.dumps(manifest))
 
 
 def test_an_unreadable_parameter_or_log_group_is_reported_and_not_replaced(tmp_path):
@@ -37,8 +15,8 @@ def test_an_unreadable_parameter_or_log_group_is_reported_and_not_replaced(tmp_p
         logs.create_log_group(logGroupName="name")
         logs.put_retention_policy(logGroupName="name", retentionInDays=3653)
         levada("backup", tmp_path / "backup", endpoint=cluster.endpoints[0])
-    for text in (b"description-marker", b'":3653'):
-        overwrite(tmp_path / "backup", text)
+    for text in (b'"description-marker', b'":3653'):
+        garble(tmp_path / "backup", text)
     with restored(tmp_path / "backup") as node:
         ssm, logs = (client(service, node.endpoint) for service in ("ssm", "logs"))
         for request in (

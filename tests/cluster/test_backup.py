@@ -88,14 +88,11 @@ def test_what_was_acknowledged_before_a_backup_under_load_is_in_it(cluster, tmp_
     with Load(cluster.endpoints, f"l{uuid.uuid4().hex[:6]}") as load:
         time.sleep(1)
         said = levada("backup", "--to", backup, endpoint=cluster.endpoints[1])
-        assert "is complete" in said.stdout and "the catalog" in said.stderr
+        assert "7 partitions" in said.stdout and "is complete" in said.stdout
         wrong = load.drain()
         assert not wrong, wrong
     assert "will not be overwritten" in refused("backup", "--to", backup, endpoint=cluster.endpoints[1])
-    manifest = json.loads((backup / "manifest.json").read_text())
-    assert manifest["format_version"] == 1 and len(manifest["partitions"]) == 7
-    assert sum(p["blocks"] for p in manifest["partitions"]) > 0
-    assert len({p["cut"] for p in manifest["partitions"]}) == 1
+    assert "contains a full backup" in refused("backup", backup, "--incremental", endpoint=cluster.endpoints[1])
 
     # For a single node.
     alone = Node(tmp_path / "alone", free_ports(1)[0])
@@ -120,8 +117,7 @@ def test_what_was_acknowledged_before_a_backup_under_load_is_in_it(cluster, tmp_
         alone.kill()
 
     # A backup that was damaged is refused, and leaves nothing.
-    largest = max(manifest["partitions"], key=lambda p: p["bytes"])
-    file = backup / largest["file"]
+    file = max((backup / "packs").iterdir(), key=lambda path: path.stat().st_size)
     whole = file.read_bytes()
     file.write_bytes(whole[:-10] + bytes([whole[-10] ^ 1]) + whole[-9:])
     assert "is incomplete or unreadable" in refused("restore", "--from", backup, "--data", tmp_path / "damaged")

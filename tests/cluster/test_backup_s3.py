@@ -7,14 +7,15 @@ import uuid
 
 import pytest
 from moto.core.authorization import enable_iam_authentication
+from support.backup_files import MANIFEST
 from support.nodes import Cluster, Node, binary, free_ports
 from support.operate import levada, refused
 from support.sqs import Client
-from support.store import BUCKET, SECRET, Store, is_part
+from support.store import BUCKET, SECRET, Store
 
-# One FIFO queue is in one partition: more than two parts of an upload, each of 32 MiB.
+# Enough for several packs.
 MESSAGES, BODY_BYTES = 80, 1_000_000
-PART_BYTES = 32 << 20
+PACK_BYTES = 16 << 20
 WAIT_S = 120
 
 
@@ -37,6 +38,10 @@ def store():
 def place():
     """A prefix for one test."""
     return f"s3://{BUCKET}/levada/{uuid.uuid4().hex[:8]}"
+
+
+def is_pack(environ):
+    return environ["REQUEST_METHOD"] == "PUT" and "/packs/" in environ["PATH_INFO"]
 
 
 def fill(node):
@@ -84,18 +89,12 @@ def restore_is_refused(store, place, tmp_path):
 def test_a_backup_goes_to_a_bucket_over_tls_and_comes_back(node, tmp_path, place):
     with Store(tmp_path) as store:
         prefix = place.removeprefix(f"s3://{BUCKET}/")
-        parts = []
-        store.door = lambda environ: parts.append(environ["QUERY_STRING"]) if is_part(environ) else None
         assert f"{place} is complete" in back_up(node, store, place).stdout
         objects = store.objects(prefix)
-        manifest = store.client().get_object(Bucket=BUCKET, Key=f"{prefix}/manifest.json")["Body"].read()
-        files = {p["file"]: p["bytes"] for p in json.loads(manifest)["partitions"]}
-        assert files | {"manifest.json": len(manifest)} == objects
-        assert max(files.values()) > 2 * PART_BYTES and len(parts) == 3, parts
-        assert not store.open_uploads()
+        assert sum(objects.values()) > MESSAGES * BODY_BYTES and max(objects.values()) < 2 * PACK_BYTES
         # What was put last?
         when = {o["Key"]: o["LastModified"] for o in store.client().list_objects_v2(Bucket=BUCKET)["Contents"]}
-        assert when[f"{prefix}/manifest.json"] == max(when.values())
+        assert when[f"{prefix}/{MANIFEST}"] == max(when.values())
 
         assert "backups never overwrite objects" in refused(
             "backup", "--to", place, endpoint=node.endpoint, environment=store.environment
@@ -118,7 +117,7 @@ def test_a_backup_that_was_killed_is_none(node, store, place, tmp_path):
     arrived, go_on = threading.Event(), threading.Event()
 
     def hold(environ):
-        if is_part(environ):
+        if is_pack(environ):
             arrived.set()
             go_on.wait(WAIT_S)
 
@@ -131,7 +130,8 @@ def test_a_backup_that_was_killed_is_none(node, store, place, tmp_path):
         killed.kill()
         killed.wait()
         go_on.set()
-    assert "manifest.json is missing (a backup writes this file last)" in restore_is_refused(store, place, tmp_path)
+    reason = restore_is_refused(store, place, tmp_path)
+    assert "manifest is missing" in reason or "has no complete backup" in reason, reason
     if store.objects(place.removeprefix(f"s3://{BUCKET}/")):
         reason = refused("backup", place, endpoint=node.endpoint, environment=store.environment)
         assert "an interrupted backup" in reason, reason
@@ -142,8 +142,8 @@ def test_a_store_that_fails_for_a_moment_is_asked_again(node, store, place, tmp_
     failed = []
 
     def stumble(environ):
-        if is_part(environ) and len(failed) < 2:
-            failed.append(environ["QUERY_STRING"])
+        if is_pack(environ) and len(failed) < 2:
+            failed.append(environ["PATH_INFO"])
             return "503 Slow Down"
         return None
 
@@ -153,12 +153,11 @@ def test_a_store_that_fails_for_a_moment_is_asked_again(node, store, place, tmp_
     levada("restore", place, "--data", tmp_path / "restored", environment=store.environment)
 
 
-def test_a_store_that_refuses_a_part_keeps_none(node, store, place, tmp_path):
-    store.door = lambda environ: "403 Forbidden" if "partNumber=2" in environ["QUERY_STRING"] else None
+def test_a_backup_without_its_manifest_is_none(node, store, place, tmp_path):
+    store.door = lambda environ: "403 Forbidden" if MANIFEST in environ["PATH_INFO"] and environ["REQUEST_METHOD"] == "PUT" else None
     said = back_up(node, store, place, check=False)
     assert said.returncode == 1 and "403" in said.stderr, said.stderr
-    assert not store.open_uploads()
-    assert "manifest.json is missing" in restore_is_refused(store, place, tmp_path)
+    assert "has no complete backup" in restore_is_refused(store, place, tmp_path)
 
 
 @pytest.mark.slow
@@ -171,9 +170,9 @@ def test_what_is_not_whole_any_more_is_recognized(node, store, place, tmp_path):
     whole = bucket.get_object(Bucket=BUCKET, Key=key)["Body"].read()
 
     bucket.put_object(Bucket=BUCKET, Key=key, Body=whole[:-100])
-    assert "the file is truncated" in restore_is_refused(store, place, tmp_path)
+    assert "is truncated" in restore_is_refused(store, place, tmp_path)
     bucket.put_object(Bucket=BUCKET, Key=key, Body=whole[:-100] + bytes([whole[-100] ^ 1]) + whole[-99:])
-    assert "checksum mismatch" in restore_is_refused(store, place, tmp_path)
+    assert "is corrupt" in restore_is_refused(store, place, tmp_path)
     bucket.delete_object(Bucket=BUCKET, Key=key)
     assert f"{largest} is incomplete or unreadable" in restore_is_refused(store, place, tmp_path)
 
@@ -187,7 +186,7 @@ def test_the_last_ones_are_kept(node, store, place):
         put(Bucket=BUCKET, Key=f"{prefix}/{name}/partition-0.backup", Body=b"")
         # The third was cut off.
         if name != old[2]:
-            put(Bucket=BUCKET, Key=f"{prefix}/{name}/manifest.json", Body=b"{}")
+            put(Bucket=BUCKET, Key=f"{prefix}/{name}/{MANIFEST if name == old[3] else 'manifest.json'}", Body=b"{}")
     put(Bucket=BUCKET, Key=f"{prefix}/2025/manifest.json", Body=b"{}")
     said = back_up(node, store, place, "--keep", "2")
     left = {key.split("/")[0] for key in store.objects(prefix)}
@@ -235,7 +234,7 @@ def test_keys_need_the_permissions_that_are_named_and_no_others(node, store, pla
     told("rejected the credentials (InvalidToken)", store.keys(key, secret, "wrong"), *backup)
     told("was denied (AccessDenied)", as_role("s3:GetObject"), *backup)
 
-    writer = as_role("s3:ListBucket", "s3:PutObject", "s3:AbortMultipartUpload")
+    writer = as_role("s3:ListBucket", "s3:PutObject")
     with enable_iam_authentication():
         levada(*backup, environment=writer)
     restore = ("restore", place, "--data", tmp_path / "restored")

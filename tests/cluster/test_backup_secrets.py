@@ -81,11 +81,10 @@ def test_an_open_node_needs_no_flag_until_it_stores_a_secret(tmp_path):
 def test_the_node_rejects_a_command_that_does_not_know_of_secrets():
     with small_cluster() as cluster:
         client("kms", cluster.endpoints[0]).create_key()
-        for operation in ("begin", "start"):
-            request = urllib.request.Request(f"{cluster.endpoints[0]}/_levada/backup/{operation}", b"{}", {"content-type": "application/json"})
-            with pytest.raises(urllib.error.HTTPError, match="412") as raised:
-                urllib.request.urlopen(request, timeout=60)
-            raised.value.close()
+        request = urllib.request.Request(f"{cluster.endpoints[0]}/_levada/backup/start", b"{}", {"content-type": "application/json"})
+        with pytest.raises(urllib.error.HTTPError, match="412") as raised:
+            urllib.request.urlopen(request, timeout=60)
+        raised.value.close()
 
 
 def test_a_node_that_authenticates_needs_a_key(tmp_path):

@@ -8,7 +8,8 @@ import json
 import tarfile
 
 import pytest
-from support import format_3_fixture, format_5_fixture, format_6_fixture, format_8_fixture
+from support import backup_fixture, format_3_fixture, format_5_fixture, format_6_fixture, format_8_fixture
+from support.backups import listed, restored
 from support.nodes import ROOT, Node, free_ports
 from support.sqs import Client
 
@@ -61,6 +62,15 @@ def test_stored_data_of_a_partition_format_is_readable(number, store, tmp_path):
         node.kill()
 
 
+@pytest.mark.parametrize("name", backup_fixture.BACKUPS)
+def test_a_backup_of_the_last_release_is_restored(name, tmp_path):
+    with tarfile.open(backup_fixture.ARCHIVE) as archive:
+        archive.extractall(tmp_path, filter="data")
+    assert listed(tmp_path / name)[-1]["error"] is None
+    with restored(tmp_path / name, environment=backup_fixture.BACKUPS[name][1]) as node:
+        backup_fixture.check(node, name)
+
+
 def url(client, name):
     """A queue's URL."""
     return client.call("GetQueueUrl", QueueName=name)["QueueUrl"]
@@ -95,8 +105,8 @@ def bodies(client, name, visibility=0, **more):
 
 def look(client, expected):
     """What is there, and in which state; leaves it so."""
-    listed = {u.rsplit("/", 1)[1] for u in client.call("ListQueues")["QueueUrls"]}
-    assert listed == {"large", "plain", "delayed", "in-flight", "order.fifo", "dead", "source"}
+    names = {u.rsplit("/", 1)[1] for u in client.call("ListQueues")["QueueUrls"]}
+    assert names == {"large", "plain", "delayed", "in-flight", "order.fifo", "dead", "source"}
     assert counts(client, "large") == [len(expected["large"]), 0, 0]
     assert counts(client, "plain") == [len(expected["plain"]), 0, 0]
     assert counts(client, "delayed") == [0, 0, len(expected["delayed"])]

@@ -4,14 +4,12 @@ import json
 import os
 import shutil
 import stat
-from contextlib import suppress
 
 import pytest
-from botocore.exceptions import ClientError
 from support import log_files
 from support.aws import sqs_client
 from support.nodes import Cluster, NotReady
-from support.operate import eventually, levada, name
+from support.operate import levada, name
 
 BODIES = [f"{number:03}" + os.urandom(10_000).hex() for number in range(60)]
 
@@ -142,8 +140,11 @@ def test_a_member_without_its_log_resyncs():
         assert stored(node) == BODIES[:5]
 
 
-def test_a_kill_while_the_checkpoints_are_opened_is_not_corruption(node, tmp_path):
-    (node.data_dir / "checkpoints/snap.7FFFFFFFFFFFFFFF.generating").touch()
+@pytest.mark.parametrize("name", ["pages/manifest.tmp", "pages/1-9999999999.pages", "index/db"])
+def test_the_files_of_an_interrupted_checkpoint_are_not_corruption(node, tmp_path, name):
+    path = node.data_dir / "checkpoints" / name
+    path.parent.mkdir(exist_ok=True)
+    path.write_text("torn")
     assert "PROBLEM" not in levada("doctor", "--data", node.data_dir, check=False).stdout.replace("PROBLEM  fsync", "")
     assert "warning" not in levada("recover", node.data_dir, "--data", tmp_path / "new").stdout
     assert stored(node.start()) == BODIES
@@ -157,10 +158,10 @@ def test_files_are_private(used, node):
         assert not [path for path in paths if stat.S_IMODE(path.stat().st_mode) & 0o077]
 
 
-def test_doctor_reports_a_missing_block_once_a_read_has_failed(node):
-    for path in (node.data_dir / "blocks").iterdir():
+@pytest.mark.parametrize("fault", ["truncated", "replaced"])
+def test_doctor_reports_a_missing_block_file_before_any_read(node, fault):
+    for path in (node.data_dir / "blocks").glob("*.blocks"):
         os.truncate(path, 0)
-    sqs = sqs_client(node.start().endpoint)
-    with suppress(ClientError):
-        sqs.receive_message(QueueUrl=sqs.get_queue_url(QueueName="orders")["QueueUrl"], MaxNumberOfMessages=10)
-    eventually(lambda: "orders has lost data" in levada("doctor", endpoint=node.endpoint, check=False).stdout, said=node.log_tail)
+        if fault == "replaced":
+            path.rename(path.with_name("9" + path.name[1:]))
+    assert "orders has lost data" in levada("doctor", endpoint=node.start().endpoint, check=False).stdout

@@ -1,12 +1,12 @@
 """A new cluster works although its partitions end at different times. The tests combine the files of two backups."""
 
 import json
-import shutil
 import time
 from base64 import b64decode
 
 import pytest
 from support.aws import arn_of, client, receive_all, receive_none, sqs_client
+from support.backup_files import copy_partitions
 from support.firehose import Stream, kinesis_stream
 from support.functions import Running, wanted
 from support.operate import eventually, levada
@@ -29,13 +29,9 @@ def roll_back(node, is_stale):
     node.kill()
     report = json.loads(levada("recover", node.data_dir, "--data", node.directory / "report", "--json").stdout)
     early, late = node.directory / "early", node.directory / "late"
-    old, manifest = (json.loads((backup / "manifest.json").read_text()) for backup in (early, late))
     stale = [partition["partition"] for partition in report["partitions"] if is_stale(partition)]
     assert stale
-    for number in stale:
-        manifest["partitions"][number] = old["partitions"][number]
-        shutil.copy(early / old["partitions"][number]["file"], late)
-    (late / "manifest.json").write_text(json.dumps(manifest))
+    copy_partitions(early, late, stale)
     node.wipe()
     levada("restore", late, "--data", node.data_dir)
     node.start()

@@ -11,9 +11,12 @@ from botocore.exceptions import ClientError
 from chaos import functions
 from support import released, resources, writers
 from support.aws import client
+from support.backups import ALLOW_PLAINTEXT, Dataset
+from support.incidents import KEY
 from support.keys import allow
 from support.nodes import Cluster, Patience, binary
-from support.operate import address, check, eventually, levada, refused, spare_node
+from support.operate import address, check, eventually, levada, name, refused, spare_node, wait_for_sends
+from support.scrub import CHECKPOINT_BYTES
 from support.sqs import ACCESS_KEY, ENFORCED, SECRET_KEY
 from support.store import Store
 from support.workload import Load
@@ -56,7 +59,7 @@ def wait_for_progress(load, sources):
         return core | {"topics": load.judge.topics.counts()[0]} | {type(each).__name__: len(each.acknowledged) for each in sources}
 
     before = counts()
-    eventually(lambda: all(count >= before[name] + 6 for name, count in counts().items()), TIMEOUT_S, lambda: (before, counts()))
+    eventually(lambda: all(count >= before[kind] + 6 for kind, count in counts().items()), TIMEOUT_S, lambda: (before, counts()))
 
 
 def create_reader(connect):
@@ -111,6 +114,51 @@ def test_a_rolling_upgrade_under_load_loses_nothing(last_binary, mode, tmp_path)
             assert_reads(resource, connectors, resources.INITIAL)
         for writer in numbered:
             assert_nothing_missing(writer)
+
+
+@pytest.mark.parametrize("environment", [{}, KEY], ids=["plain", "encrypted"])
+def test_a_held_upgrade_is_rolled_back_and_then_finalized_under_load(last_binary, environment, tmp_path):
+    def checkpoint(nodes):
+        """Changes the table, and writes enough for a checkpoint of each node, which purges the log."""
+        table.add(nodes[0], 20)
+        counts = [node.log_text().count("wrote a checkpoint") for node in nodes]
+        client("s3", nodes[0].endpoint, retries={"total_max_attempts": 5}).put_object(Bucket="filler", Key="filler", Body=bytes(CHECKPOINT_BYTES))
+        for node, count in zip(nodes, counts, strict=True):
+            eventually(lambda node=node, count=count: node.log_text().count("wrote a checkpoint") > count, said=node.log_tail)
+
+    def roll_to(path):
+        """The first node misses two checkpoints, so it returns through a snapshot from the other version."""
+        assert first.stop()
+        for _ in range(2):
+            checkpoint(cluster.nodes[1:])
+        for node in cluster.nodes:
+            node.upgrade(path)
+            cluster.wait_whole()
+            wait_for_sends(load)
+
+    cluster = Cluster(3, partitions=1)
+    for node in cluster.nodes:
+        node.binary = last_binary
+        node.environment |= environment | {"LEVADA_UPGRADE_HOLD": "true", "LEVADA_LOG": "info,levada_replica::machine=debug"}
+    with cluster, Load(cluster.endpoints, "held", think_s=0.1, workers=2, stream=True, topics=True) as load:
+        first, ids = cluster.nodes[0], [name(node) for node in cluster.nodes]
+        client("s3", first.endpoint).create_bucket(Bucket="filler")
+        table = Dataset(first, "table").add(first, 200)
+        roll_to(binary())
+        levada("backup", tmp_path / "held", ALLOW_PLAINTEXT, endpoint=first.endpoint)
+        restore = [last_binary, "restore", tmp_path / "held", "--data", tmp_path / "restored"]
+        subprocess.run(restore, check=True, env=environment)
+        roll_to(last_binary)
+        table.check(first)
+        roll_to(binary())
+        levada("upgrade", "finalize", endpoint=first.endpoint)
+        eventually(lambda: not any((node.data_dir / "checkpoints/db").exists() for node in cluster.nodes))
+        check(load, cluster)
+        assert first.stop()
+        first.binary = last_binary
+        assert first.launch().process.wait(TIMEOUT_S) == 1 and "but this release supports up to 1" in first.log_text()
+        table.check(first.upgrade())
+        assert [name(node) for node in cluster.nodes] == ids, "a node has resynced"
 
 
 class TestMixedVersions:

@@ -48,9 +48,8 @@ def logs(node):
 
 
 def damage_checkpoints(node):
-    path = node.data_dir / "checkpoints/db"
-    for offset in range(0, len(path.read_bytes().rstrip(b"\0")), 256):
-        flip(path, offset)
+    for path in (node.data_dir / "checkpoints/pages").glob("*.pages"):
+        flip(path, 0)
 
 
 def repaired(states):
@@ -90,10 +89,11 @@ def test_two_damaged_nodes_are_repaired_and_the_third_can_be_erased(environment)
         for _ in range(8):
             stream.put(5)
         url = fill(cluster)
-        # A block with a damaged header is skipped at startup.
+        # A block with a damaged header is repaired at startup.
         first.kill()
         logs(first)[1][3].damage_header()
         cluster.start()
+        assert scrubber(first)["repaired_total"] == 1
         for number, node in enumerate((first, second)):
             shard, queue, bucket, _ = logs(node)
             assert shard[0].is_linked
@@ -106,7 +106,7 @@ def test_two_damaged_nodes_are_repaired_and_the_third_can_be_erased(environment)
             damage_checkpoints(node)
         # The five blocks of an encrypted entry are decrypted together.
         count = 10 if environment else 6
-        assert repaired(scrub(third)) == [0, count, count + 1]
+        assert repaired(scrub(third)) == [0, count, count]
         assert repaired(scrub(third)) == [0, 0, 0]
 
         check_repair_waits_for_a_stopped_peer(cluster)

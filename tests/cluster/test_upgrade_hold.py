@@ -34,7 +34,7 @@ def test_old_data_is_migrated_before_the_node_serves_unless_the_setting_holds_it
     node.kill()
 
     del node.environment["LEVADA_UPGRADE_HOLD"]
-    assert (status(node.start())["state"], status(node)["format"]) == ("final", 8)
+    assert (status(node.start())["state"], status(node)["format"]) == ("rollback_window", 8)
     node.kill()
     node.environment |= HOLD
     format_6_fixture.check(node.start())
@@ -42,7 +42,7 @@ def test_old_data_is_migrated_before_the_node_serves_unless_the_setting_holds_it
 
 def test_a_stored_hold_survives_a_restart_and_can_be_cancelled(node):
     def is_held():
-        return "only by `levada upgrade finalize`" in levada("upgrade", "status", endpoint=node.endpoint).stdout
+        return status(node)["state"] == "held"
 
     levada("upgrade", "hold", endpoint=node.start().endpoint)
     node.kill()

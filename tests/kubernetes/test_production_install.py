@@ -167,7 +167,7 @@ def test_tiered_data_is_backed_up_to_a_bucket_by_both_backups(release, store, tm
     release.upgrade(json.loads(json.dumps(documented_values("backup")).replace("//backups/", f"//{BUCKET}/")))
     run_backup_job("first")
     release.wait(lambda: "continuous backup" in release.levada("doctor", check=False).stdout)
-    [nightly] = [key.removesuffix("/manifest.json") for key in store.objects("nightly/") if key.endswith("/manifest.json")][-1:]
+    [nightly] = [key.partition("/manifests/")[0] for key in store.objects("nightly/") if "/manifests/" in key][-1:]
     for prefix in (nightly, "continuous"):
         assert sum(store.objects(prefix).values()) >= 20 * 256 * 1024
         assert_restores(f"s3://{BUCKET}/{prefix}", store, tmp_path / prefix.replace("/", "-"))

@@ -84,7 +84,9 @@ def rust_jobs() -> list[Job]:
         if package.test_options:
             name = "services" if package.directory == "tests/services" else f"unit/{package.directory.removeprefix('crates/')}"
             jobs.append(Job(name, Kind.RUST, tier_of(name), package.directory, package))
-    return [*jobs, Job("unit/doctests", Kind.RUST, Tier.FULL, command=("cargo", "test", *cargo.QUICK, "--workspace", "--doc"))]
+    doctests = ("cargo", "test", *cargo.QUICK, "--workspace", "--doc")
+    churn = ("cargo", "test", "--release", "--package=levada-storage", "--lib", "--", "--ignored", "week_of_churn")
+    return [*jobs, Job("unit/doctests", Kind.RUST, Tier.FULL, command=doctests), Job("unit/checkpoint-churn", Kind.RUST, Tier.FULL, command=churn)]
 
 
 def simulations() -> list[Job]:

@@ -13,7 +13,7 @@ const PACKAGE: &str = "UEsDBBQAAAAAAAAAIQAAAAAAAAAAAAAAAAAGAAAAYXBwLnB5UEsBAhQDF
 /// Longer than the interval of the metrics.
 const ROUND_SECS: f64 = 11.0;
 
-fn dynamodb<'a>(client: &'a Client, action: &str, input: &Value) -> Response<'a> {
+pub(crate) fn dynamodb<'a>(client: &'a Client, action: &str, input: &Value) -> Response<'a> {
     let request = http::Request::post("/")
         .header("x-amz-target", format!("DynamoDB_20120810.{action}"))
         .header("content-type", "application/x-amz-json-1.0");

@@ -1,10 +1,13 @@
 """Test data for backups, and the commands that back it up and restore it."""
 
 import contextlib
+import http.client
 import json
 import os
 import random
-from collections.abc import Iterator
+import threading
+from collections.abc import Callable, Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -67,6 +70,30 @@ def continuous(
     finally:
         program.kill()
         print(program.log())
+
+
+@contextlib.contextmanager
+def before_each_partition(node: Node, action: Callable[[int], object]) -> Iterator[str]:
+    """The endpoint of a proxy that runs `action` before a backup opens a partition."""
+
+    class Proxy(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            body = self.rfile.read(int(self.headers["Content-Length"] or 0))
+            if b'"open"' in body:
+                action(json.loads(body)["partition"])
+            with contextlib.closing(http.client.HTTPConnection(node.host, node.http_port)) as connection:
+                connection.request(self.command, self.path, body, dict(self.headers))
+                response = connection.getresponse()
+                self.send_response(response.status)
+                self.end_headers()
+                self.wfile.write(response.read())
+
+        do_GET = do_POST
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Proxy) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        yield f"http://127.0.0.1:{server.server_port}"
+        server.shutdown()
 
 
 def wait_for_backup(*programs: Program) -> None:

@@ -14,8 +14,6 @@ from support.operate import eventually, levada
 HEADER_BYTES, ALIGNMENT, LINKED = 72, 512, 1 << 31
 # A node writes a checkpoint after this many bytes.
 CHECKPOINT_BYTES = 64 << 20
-# The name of the first checkpoint generation of partition 1.
-FIRST_TREE = b"p\0\0\0\x01A"
 FAST = {"LEVADA_SCRUB_MIB_PER_SEC": "1024", "LEVADA_SCRUB_TIERED_MIB_PER_SEC": "1024"}
 
 
@@ -83,4 +81,4 @@ def fill_until_checkpoint(cluster: Cluster) -> None:
     s3.create_bucket(Bucket="filler")
     s3.put_object(Bucket="filler", Key="filler", Body=bytes(CHECKPOINT_BYTES))
     for node in cluster.nodes:
-        eventually(lambda node=node: FIRST_TREE in (node.data_dir / "checkpoints/db").read_bytes())
+        eventually(lambda node=node: (node.data_dir / "checkpoints/pages/1.manifest").exists())

@@ -72,10 +72,6 @@ class Store:
         found = s3.list_objects_v2(Bucket=BUCKET, Prefix=prefix).get("Contents", [])
         return {one["Key"]: s3.get_object(Bucket=BUCKET, Key=one["Key"])["Body"].read() for one in found}
 
-    def open_uploads(self):
-        """Uploads that nobody has completed."""
-        return self.client().list_multipart_uploads(Bucket=BUCKET).get("Uploads", [])
-
     def _answer(self, environ, start_response):
         status = self.door(environ)
         if status is None and not self.loses(environ):
@@ -117,8 +113,3 @@ def node_with(store):
     }
     with cluster:
         yield node
-
-
-def is_part(environ):
-    """True of the upload of one part."""
-    return environ["REQUEST_METHOD"] == "PUT" and "partNumber=" in environ.get("QUERY_STRING", "")

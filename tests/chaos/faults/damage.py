@@ -78,7 +78,7 @@ class DamagedBlocks(Damage):
 
 
 class DamagedCheckpoints(Damage):
-    """In sled's files."""
+    """In the page files, the manifests and their index."""
 
     name, weight, folder = "flip-checkpoint", 1, "checkpoints"
 

@@ -85,7 +85,7 @@ def rust_jobs() -> list[Job]:
             name = "services" if package.directory == "tests/services" else f"unit/{package.directory.removeprefix('crates/')}"
             jobs.append(Job(name, Kind.RUST, tier_of(name), package.directory, package))
     doctests = ("cargo", "test", *cargo.QUICK, "--workspace", "--doc")
-    churn = ("cargo", "test", "--release", "--package=levada-storage", "--lib", "--", "--ignored", "week_of_churn")
+    churn = ("cargo", "test", *cargo.QUICK, "--package=levada-storage", "--lib", "--", "--ignored", "week_of_churn")
     return [*jobs, Job("unit/doctests", Kind.RUST, Tier.FULL, command=doctests), Job("unit/checkpoint-churn", Kind.RUST, Tier.FULL, command=churn)]
 
 

@@ -63,6 +63,7 @@ def test_a_checkpoint_writes_only_changes_survives_a_failure_and_needs_no_index(
         table.check(node.start())
 
 
+@pytest.mark.slow
 def test_a_returning_replica_fetches_only_the_pages_that_it_lacks():
     with new_cluster(3) as cluster:
         first, second, third = cluster.nodes

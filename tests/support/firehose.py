@@ -4,7 +4,6 @@ import base64
 import io
 import json
 
-import pyarrow.parquet
 
 from support.aws import client
 from support.operate import eventually, levada
@@ -92,6 +91,9 @@ class Stream:
         return sorted(base64.b64decode(json.loads(line)["rawData"]).decode() for line in self.lines("bad"))
 
     def rows(self):
+        # Only the cluster suite installs it.
+        import pyarrow.parquet
+
         return [row for body in self.objects().values() for row in pyarrow.parquet.read_table(io.BytesIO(body)).to_pylist()]
 
 

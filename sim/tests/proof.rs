@@ -129,6 +129,7 @@ fn checkpoint_that_omits_a_changed_page_is_detected() {
         "12",
     ]);
     assert!(!run.succeeded, "nothing was found: {}", run.stdout);
+    assert!(run.stdout.contains("seed 1 FAILED"), "{}", run.stdout);
 }
 
 /// Regression: a partitioned leader reported a shard's end without confirming its leadership.

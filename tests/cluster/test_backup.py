@@ -5,6 +5,7 @@ import time
 import uuid
 
 import pytest
+from support.backup_files import IS_CUT, PARTITIONS, manifest_fields
 from support.nodes import Cluster, Node, free_ports
 from support.operate import address, levada, refused, spare_node, status
 from support.sqs import Client, ServiceError, Unknown
@@ -92,6 +93,8 @@ def test_what_was_acknowledged_before_a_backup_under_load_is_in_it(cluster, tmp_
         wrong = load.drain()
         assert not wrong, wrong
     assert "will not be overwritten" in refused("backup", "--to", backup, endpoint=cluster.endpoints[1])
+    manifest = manifest_fields(backup)
+    assert len(manifest[PARTITIONS]) == 7 and IS_CUT in manifest
     assert "contains a full backup" in refused("backup", backup, "--incremental", endpoint=cluster.endpoints[1])
 
     # For a single node.

@@ -120,6 +120,8 @@ def test_a_backup_that_was_killed_is_none(node, store, place, tmp_path):
         if is_pack(environ):
             arrived.set()
             go_on.wait(WAIT_S)
+            return "503 Slow Down"
+        return None
 
     store.door = hold
     command = [str(binary()), "backup", place, "--endpoint", node.endpoint]
@@ -130,11 +132,7 @@ def test_a_backup_that_was_killed_is_none(node, store, place, tmp_path):
         killed.kill()
         killed.wait()
         go_on.set()
-    reason = restore_is_refused(store, place, tmp_path)
-    assert "manifest is missing" in reason or "has no complete backup" in reason, reason
-    if store.objects(place.removeprefix(f"s3://{BUCKET}/")):
-        reason = refused("backup", place, endpoint=node.endpoint, environment=store.environment)
-        assert "an interrupted backup" in reason, reason
+    assert "its manifest is missing (a backup writes that file last)" in restore_is_refused(store, place, tmp_path)
 
 
 @pytest.mark.slow
@@ -158,6 +156,7 @@ def test_a_backup_without_its_manifest_is_none(node, store, place, tmp_path):
     said = back_up(node, store, place, check=False)
     assert said.returncode == 1 and "403" in said.stderr, said.stderr
     assert "has no complete backup" in restore_is_refused(store, place, tmp_path)
+    assert "an interrupted backup" in refused("backup", place, endpoint=node.endpoint, environment=store.environment)
 
 
 @pytest.mark.slow
@@ -170,9 +169,9 @@ def test_what_is_not_whole_any_more_is_recognized(node, store, place, tmp_path):
     whole = bucket.get_object(Bucket=BUCKET, Key=key)["Body"].read()
 
     bucket.put_object(Bucket=BUCKET, Key=key, Body=whole[:-100])
-    assert "is truncated" in restore_is_refused(store, place, tmp_path)
+    assert "the backup object is truncated" in restore_is_refused(store, place, tmp_path)
     bucket.put_object(Bucket=BUCKET, Key=key, Body=whole[:-100] + bytes([whole[-100] ^ 1]) + whole[-99:])
-    assert "is corrupt" in restore_is_refused(store, place, tmp_path)
+    assert "the backup object is corrupt" in restore_is_refused(store, place, tmp_path)
     bucket.delete_object(Bucket=BUCKET, Key=key)
     assert f"{largest} is incomplete or unreadable" in restore_is_refused(store, place, tmp_path)
 

@@ -2,6 +2,7 @@
 
 import re
 import shutil
+import time
 
 import pytest
 from support.aws import client
@@ -12,6 +13,8 @@ from support.operate import eventually, levada, name, status
 from support.scrub import CHECKPOINT_BYTES, blocks, fill_until_checkpoint, scrub, scrubber
 
 ITEM_BYTES = 390_000
+# A node stays ready through a shorter pause.
+PAUSE_SECONDS_MIN = 3
 
 
 def new_cluster(size, environment=None):
@@ -23,7 +26,7 @@ def new_cluster(size, environment=None):
 
 def written(node):
     """The size of the new pages of each checkpoint of partition 1."""
-    return [int(size) for size in re.findall(r"wrote a checkpoint.*partition=(?:partition |p)?1 .*bytes=(\d+)", node.log_text())]
+    return [int(size) for size in re.findall(r"wrote a checkpoint.*partition=p1 .*bytes=(\d+)", node.log_text())]
 
 
 def exceed_replay_limit(node):
@@ -111,9 +114,11 @@ def test_a_resumed_node_is_not_ready_until_it_has_caught_up():
         first, second, paused = cluster.nodes
         Dataset(first, "table")
         paused.pause()
+        resume_at = time.monotonic() + PAUSE_SECONDS_MIN
         eventually(lambda: {p["leader"] for p in status(first)["partitions"]} <= {name(first), name(second)})
         for _ in range(2):
             checkpoint(first)
         target = applied(first)
+        time.sleep(max(0, resume_at - time.monotonic()))
         paused.resume()
         assert applied(paused.wait_ready()) >= target

@@ -4,12 +4,14 @@ import json
 import os
 import shutil
 import stat
+from contextlib import suppress
 
 import pytest
+from botocore.exceptions import ClientError
 from support import log_files
 from support.aws import sqs_client
 from support.nodes import Cluster, NotReady
-from support.operate import levada, name
+from support.operate import eventually, levada, name
 
 BODIES = [f"{number:03}" + os.urandom(10_000).hex() for number in range(60)]
 
@@ -140,9 +142,9 @@ def test_a_member_without_its_log_resyncs():
         assert stored(node) == BODIES[:5]
 
 
-@pytest.mark.parametrize("name", ["pages/manifest.tmp", "pages/1-9999999999.pages", "index/db"])
-def test_the_files_of_an_interrupted_checkpoint_are_not_corruption(node, tmp_path, name):
-    path = node.data_dir / "checkpoints" / name
+@pytest.mark.parametrize("file", ["pages/manifest.tmp", "pages/1-9999999999.pages", "index/db"])
+def test_the_files_of_an_interrupted_checkpoint_are_not_corruption(node, tmp_path, file):
+    path = node.data_dir / "checkpoints" / file
     path.parent.mkdir(exist_ok=True)
     path.write_text("torn")
     assert "PROBLEM" not in levada("doctor", "--data", node.data_dir, check=False).stdout.replace("PROBLEM  fsync", "")
@@ -156,6 +158,15 @@ def test_files_are_private(used, node):
     for directory in (used, node.start().data_dir):
         paths = [path for store in ("log", "checkpoints", "blocks") for path in (directory / store).rglob("*")]
         assert not [path for path in paths if stat.S_IMODE(path.stat().st_mode) & 0o077]
+
+
+def test_doctor_reports_a_missing_block_once_a_read_has_failed(node):
+    sqs = sqs_client(node.start().endpoint)
+    for path in (node.data_dir / "blocks").glob("*.blocks"):
+        os.truncate(path, 0)
+    with suppress(ClientError):
+        sqs.receive_message(QueueUrl=sqs.get_queue_url(QueueName="orders")["QueueUrl"], MaxNumberOfMessages=10)
+    eventually(lambda: "orders has lost data" in levada("doctor", endpoint=node.endpoint, check=False).stdout, said=node.log_tail)
 
 
 @pytest.mark.parametrize("fault", ["truncated", "replaced"])

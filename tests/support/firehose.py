@@ -4,7 +4,6 @@ import base64
 import io
 import json
 
-
 from support.aws import client
 from support.operate import eventually, levada
 from support.store import BUCKET

@@ -200,7 +200,7 @@ impl Roster {
 
     /// Whether a member with a conflicting history has reported a majority, so that this node will soon be fenced.
     pub fn is_being_superseded(&self) -> bool {
-        // Otherwise, that member has become unreachable before its majority was confirmed.
+        // An older entry belongs to a member that became unreachable before it could fence this node.
         let is_recent = |since: &Instant| since.elapsed() < 4 * SUPERSEDED_FENCE_DELAY;
         self.lock().superseding.values().any(is_recent)
     }
@@ -357,7 +357,7 @@ impl Roster {
         match state.known.get_mut(&node.0) {
             Some(known) if known.run() == run => {
                 known.writes = known.writes.max(writes);
-                // The rejected process was a copy.
+                // The member is running, so any rejected process was a copy of it.
                 state.reverted.remove(&node);
                 true
             }

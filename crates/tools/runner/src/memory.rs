@@ -1,18 +1,21 @@
-//! Measures the memory of each child's process group. One scan of `/proc` serves all slots, a few times a second while
-//! functions run.
+//! Measures the memory of each child's process group, and of the descendants that have left it. One scan of `/proc`
+//! serves all slots, a few times a second while functions run.
 
-use std::collections::HashMap;
+use std::collections::HashSet;
 use std::fs;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Instant;
 
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use crate::limits::{MEMORY_SAMPLE_INTERVAL, MEMORY_SAMPLE_TIME_DIVISOR};
 
 const MB: u64 = 1024 * 1024;
+/// An idle child is sampled in one of this many rounds, because its processes can keep running.
+const IDLE_ROUNDS: u64 = 16;
 
 /// The memory of one child.
 #[derive(Debug)]
@@ -44,7 +47,7 @@ impl MemoryWatch {
             .take(3)
             .filter_map(|pid| {
                 let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
-                Some(group_and_pages(&String::from_utf8_lossy(&stat))?.1)
+                Some(Stat::parse(&String::from_utf8_lossy(&stat))?.pages)
             });
         self.seen(pages.sum::<u64>() * page_bytes());
     }
@@ -108,91 +111,134 @@ impl Memory {
     /// Samples all watched groups periodically.
     pub(crate) async fn run_sampler(self: Arc<Self>) {
         let mut pause = MEMORY_SAMPLE_INTERVAL;
-        loop {
+        for round in 1_u64.. {
             sleep(pause).await;
             let started = Instant::now();
             let running: Vec<_> = {
                 let all = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
                 let alive = all.iter().filter_map(Weak::upgrade);
-                alive.filter(|one| one.needs_sample()).collect()
+                alive
+                    .filter(|one| one.needs_sample() || round % IDLE_ROUNDS == 0)
+                    .collect()
             };
             if running.is_empty() {
                 continue;
             }
-            let resident = tokio::task::spawn_blocking(resident_by_group).await;
-            let resident = resident.unwrap_or_default();
+            let processes = tokio::task::spawn_blocking(all_processes)
+                .await
+                .unwrap_or_default();
             for one in running {
-                one.seen(resident.get(&one.group).copied().unwrap_or_default());
+                let family = family_of(one.group, &processes);
+                let bytes = family.iter().map(|process| process.pages).sum::<u64>() * page_bytes();
+                if bytes > one.bytes_max {
+                    // The child kills its group.
+                    let escaped = family.iter().filter(|process| process.group != one.group);
+                    for pid in escaped.filter_map(|process| Pid::from_raw(process.pid)) {
+                        let _ = kill_process(pid, Signal::KILL);
+                    }
+                }
+                one.seen(bytes);
             }
             pause = MEMORY_SAMPLE_INTERVAL.max(started.elapsed() * MEMORY_SAMPLE_TIME_DIVISOR);
         }
     }
 }
 
-/// Resident bytes of each process group. Empty where there is no `/proc`: then memory has no bound.
-fn resident_by_group() -> HashMap<i32, u64> {
-    let page = page_bytes();
-    let mut groups = HashMap::new();
-    for entry in fs::read_dir("/proc").into_iter().flatten().flatten() {
-        let name = entry.file_name();
-        let is_process = name
+/// Empty where there is no `/proc`: then memory has no bound.
+fn all_processes() -> Vec<Stat> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    let processes = entries.filter(|entry| {
+        entry
+            .file_name()
             .as_encoded_bytes()
             .first()
-            .is_some_and(u8::is_ascii_digit);
-        if !is_process {
-            continue;
-        }
-        // One that has ended meanwhile has no memory.
-        let stat = fs::read(entry.path().join("stat")).unwrap_or_default();
-        if let Some((group, pages)) = group_and_pages(&String::from_utf8_lossy(&stat)) {
-            *groups.entry(group).or_default() += pages * page;
-        }
+            .is_some_and(u8::is_ascii_digit)
+    });
+    // One that has ended meanwhile has no memory.
+    processes
+        .filter_map(|entry| {
+            Stat::parse(&String::from_utf8_lossy(
+                &fs::read(entry.path().join("stat")).ok()?,
+            ))
+        })
+        .collect()
+}
+
+/// The members of a process group, and their descendants in other groups.
+fn family_of(group: i32, processes: &[Stat]) -> Vec<Stat> {
+    let (mut family, mut others): (Vec<Stat>, Vec<_>) =
+        processes.iter().partition(|process| process.group == group);
+    let mut searched = 0;
+    while searched < family.len() {
+        let parents: HashSet<_> = family[searched..]
+            .iter()
+            .map(|process| process.pid)
+            .collect();
+        searched = family.len();
+        family.extend(others.extract_if(.., |process| parents.contains(&process.parent)));
     }
-    groups
+    family
 }
 
 fn page_bytes() -> u64 {
     u64::try_from(rustix::param::page_size()).unwrap_or_default()
 }
 
-/// Process group and resident pages in a line of `/proc/PID/stat`. The name before them may have any character.
-fn group_and_pages(stat: &str) -> Option<(i32, u64)> {
-    let (_, fields) = stat.rsplit_once(')')?;
-    // From the third field on.
-    let mut fields = fields.split_ascii_whitespace();
-    let group = fields.nth(2)?.parse().ok()?;
-    let pages = fields.nth(18)?.parse().ok()?;
-    Some((group, pages))
+/// Fields of `/proc/PID/stat`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Stat {
+    pid: i32,
+    parent: i32,
+    group: i32,
+    /// The resident size.
+    pages: u64,
+}
+
+impl Stat {
+    fn parse(line: &str) -> Option<Self> {
+        // The name, which is the second field, may have any character.
+        let mut fields = line.rsplit_once(')')?.1.split_ascii_whitespace();
+        Some(Self {
+            pid: line.split_once(' ')?.0.parse().ok()?,
+            parent: fields.nth(1)?.parse().ok()?,
+            group: fields.next()?.parse().ok()?,
+            pages: fields.nth(18)?.parse().ok()?,
+        })
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::process::Process;
 
     #[test]
     fn stat_is_parsed_with_any_process_name() {
         let stat = "77 (a) b (c) S 1 76 75 0 -1 4194304 100 0 0 0 1 2 0 0 20 0 1 0 300 4096000 512 184467 1 1 0";
-        assert_eq!(group_and_pages(stat), Some((76, 512)));
-        assert_eq!(group_and_pages("77 (a"), None);
-    }
-
-    #[test]
-    fn own_process_group_has_resident_memory() {
-        let group = rustix::process::getpgrp().as_raw_nonzero().get();
-        assert!(resident_by_group()[&group] > MB);
+        assert_eq!(
+            Stat::parse(stat),
+            Some(Stat {
+                pid: 77,
+                parent: 1,
+                group: 76,
+                pages: 512
+            })
+        );
+        assert_eq!(Stat::parse("77 (a"), None);
     }
 
     #[tokio::test]
-    async fn only_running_children_are_sampled_and_limited() {
+    async fn a_descendant_in_another_session_counts_against_the_limit_and_is_killed() {
+        let script = "setsid python3 -c 'import time; held = b\"x\" * (200 << 20); time.sleep(600)'; exit $?";
+        let (mut process, _output) =
+            Process::start(&["sh", "-c", script].map(Into::into), [], None).unwrap();
         let memory = Arc::new(Memory::default());
-        let group = rustix::process::getpgrp().as_raw_nonzero().get();
-        let small = memory.watch(group, 0);
-        let idle = memory.watch(group, 0);
-        small.start_invocation();
-        let looking = tokio::spawn(Arc::clone(&memory).run_sampler());
-        small.over().await;
-        assert!(small.peak_mb() > 0);
-        assert_eq!(idle.peak_mb(), 0);
-        looking.abort();
+        let watch = memory.watch(process.group(), 128);
+        watch.start_invocation();
+        let sampler = tokio::spawn(memory.run_sampler());
+        watch.over().await;
+        assert!(watch.peak_mb() > 128);
+        assert_eq!(process.ended().await.unwrap().code(), Some(128 + 9));
+        sampler.abort();
     }
 }

@@ -138,6 +138,10 @@ pub fn become_child(parent: u32, command: &[OsString]) -> io::Error {
         if let Err(error) = rustix::process::set_parent_process_death_signal(Some(Signal::KILL)) {
             return error.into();
         }
+        // Orphans then remain the function's descendants, and count against its memory.
+        if let Err(error) = rustix::process::set_child_subreaper(Some(rustix::process::getpid())) {
+            return error.into();
+        }
         // The parent may already have exited.
         if std::os::unix::process::parent_id() != parent {
             return io::Error::other("the parent levada process has exited");

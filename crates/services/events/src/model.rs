@@ -206,8 +206,7 @@ impl RuleRow {
     ) -> impl Iterator<Item = (RuleKey, Self)> + use<> {
         let rows = broker
             .catalog()
-            .values(Self::KIND, prefix, after, usize::MAX)
-            .into_iter();
+            .scan_values(Self::KIND, prefix, after.map(str::to_owned));
         rows.filter_map(|(name, stored)| {
             Some((
                 RuleKey::from_row_name(&name)?,

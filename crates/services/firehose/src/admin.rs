@@ -73,7 +73,7 @@ pub(crate) async fn call(call: AdminCall<'_>) -> AdminResult {
 
 async fn list(call: AdminCall<'_>, scope: &Scope, after: Option<&str>) -> Value {
     let (host, broker) = (call.host, &scope.broker);
-    let keys = StreamKey::list(broker, scope.account, &scope.region, after).into_iter();
+    let keys = StreamKey::list(broker, scope.account, &scope.region, after);
     let keys = Vec::from_iter(keys.filter(|key| call.may_list(&key.arn())).take(PAGE));
     let last = keys.get(PAGE - 1).map(|key| key.name.clone());
     let streams = keys.into_iter().map(|key| {

@@ -98,7 +98,7 @@ impl Channels {
     /// All channels, ordered by name.
     pub fn list(&self) -> Vec<Channel> {
         let keys = StreamKey::list(&self.broker, self.account, &self.region, None);
-        keys.iter().filter_map(|key| self.get(&key.name)).collect()
+        keys.filter_map(|key| self.get(&key.name)).collect()
     }
 
     /// The error of a channel's last delivery attempt, if that failed.

@@ -114,7 +114,7 @@ impl Taggable for Firehose {
     ) -> Pending<'a, Vec<Tagged>> {
         Box::pin(async move {
             let keys = StreamKey::list(host.broker(), caller.account, &caller.region, after);
-            let tagged = keys.into_iter().take(limit).map(|key| Tagged {
+            let tagged = keys.take(limit).map(|key| Tagged {
                 arn: key.arn(),
                 tags: StreamHeader::find(host.broker(), &key)
                     .unwrap_or_default()

@@ -185,22 +185,34 @@ impl Group {
         stream.and_then(Self::from_stream).transpose()
     }
 
-    /// Up to `limit` selected groups whose names follow `after`, ordered by name.
+    /// Up to `limit` selected groups whose names start with `prefix` and follow `after`, ordered by name.
     pub(crate) fn list(
         broker: &Broker,
         (account, region): (AccountId, &Region),
-        after: Option<&str>,
+        (prefix, after): (&str, Option<&str>),
         limit: usize,
         is_selected: &dyn Fn(&Self) -> bool,
     ) -> Result<Vec<Self>, RouteError> {
-        let (mut groups, mut after) = (Vec::new(), after.map(stream_name));
+        let prefix = stream_name(prefix);
+        // Sorts just before the prefix: `~` follows every character of a name.
+        let mut before = prefix.clone().into_bytes();
+        before
+            .last_mut()
+            .into_iter()
+            .for_each(|last| *last = last.saturating_sub(1));
+        let before = format!("{}~", String::from_utf8_lossy(&before));
+        let (mut groups, mut after) = (Vec::new(), after.map(stream_name).max(Some(before)));
         let Some(region) = stream_region(region) else {
             return Ok(groups);
         };
         while groups.len() < limit {
-            let page = broker
-                .streams()
-                .list(account, &region, after.as_deref(), LIST_PAGE_ROWS);
+            let mut page = broker.streams().list(
+                account,
+                &region,
+                after.as_deref(),
+                LIST_PAGE_ROWS.min(limit),
+            );
+            page.retain(|stream| stream.row.name.starts_with(&prefix));
             let Some(last) = page.last() else { break };
             after = Some(last.row.name.clone());
             for group in page.into_iter().map(Arc::new).filter_map(Self::from_stream) {

@@ -111,7 +111,7 @@ impl Taggable for Logs {
             let groups = Group::list(
                 host.broker(),
                 (caller.account, &caller.region),
-                after,
+                ("", after),
                 limit,
                 &|_| true,
             )?;

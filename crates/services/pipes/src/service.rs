@@ -111,8 +111,7 @@ impl Taggable for Pipes {
         let rows = host
             .broker()
             .catalog()
-            .documents::<PipeRow>(&row_name(caller.account, &caller.region, ""))
-            .into_iter();
+            .documents_after::<PipeRow>(&row_name(caller.account, &caller.region, ""), after);
         let all = rows.map(|(_, row)| Tagged {
             name: row.settings.name,
             arn: row.arn,

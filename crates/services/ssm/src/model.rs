@@ -63,13 +63,9 @@ pub(crate) fn list(
     after: Option<&str>,
 ) -> impl Iterator<Item = Result<ParameterRow, AwsError>> {
     let after = after.map(|name| row_name(caller, name));
-    let rows = broker.catalog().values(
-        ParameterRow::KIND,
-        &row_name(caller, ""),
-        after.as_deref(),
-        usize::MAX,
-    );
-    rows.into_iter()
+    broker
+        .catalog()
+        .scan_values(ParameterRow::KIND, &row_name(caller, ""), after)
         .map(|(name, row)| decode_row(ParameterRow::KIND, &name, &row).map_err(unreadable))
 }
 

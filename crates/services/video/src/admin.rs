@@ -53,7 +53,12 @@ pub(crate) async fn call(call: AdminCall<'_>, store: &Store) -> AdminResult {
 /// A page of video streams.
 async fn list(call: AdminCall<'_>, scope: &Scope, store: &Store, request: &Request) -> Value {
     let after = request.after.as_deref().unwrap_or_default();
-    let mut all = VideoStream::list(&scope.broker, scope.account, &scope.region);
+    let mut all = Vec::from_iter(VideoStream::list(
+        &scope.broker,
+        scope.account,
+        &scope.region,
+        None,
+    ));
     all.retain(|row| after.is_empty() || row.name.as_str() > after);
     all.retain(|row| call.may_list(&key(scope, &row.name).arn(row.created_ms)));
     all.truncate(PAGE);

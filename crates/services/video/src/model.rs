@@ -81,11 +81,16 @@ impl VideoStream {
     }
 
     /// An account's streams in a region, ordered by name.
-    pub(crate) fn list(broker: &Broker, account: AccountId, region: &Region) -> Vec<Self> {
-        let all = broker
+    pub(crate) fn list(
+        broker: &Broker,
+        account: AccountId,
+        region: &Region,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = Self> + use<> {
+        let rows = broker
             .catalog()
-            .documents::<Self>(&format!("{account}/{region}/"));
-        all.into_iter().map(|(_, row)| row).collect()
+            .documents_after::<Self>(&format!("{account}/{region}/"), after);
+        rows.map(|(_, row)| row)
     }
 }
 

@@ -148,10 +148,8 @@ impl Taggable for Video {
         limit: usize,
     ) -> Pending<'a, Vec<Tagged>> {
         Box::pin(async move {
-            let rows = VideoStream::list(host.broker(), caller.account, &caller.region)
-                .into_iter()
-                .filter(|row| Some(&*row.name) > after)
-                .take(limit);
+            let rows =
+                VideoStream::list(host.broker(), caller.account, &caller.region, after).take(limit);
             Ok(rows
                 .map(|row| Tagged {
                     arn: caller.regional_arn(

@@ -12,7 +12,7 @@ use crate::broker::CatalogValues;
 /// Maximum number of attempts at an update that conflicts with concurrent updates.
 const UPDATE_ATTEMPTS_MAX: usize = 16;
 /// Number of rows that a listing reads each time it locks the catalog.
-const ROWS_PER_PAGE: usize = 1_000;
+const ROWS_PER_PAGE: usize = 128;
 
 /// A row that is stored as JSON in a catalog value.
 pub trait Document: Serialize + DeserializeOwned + PartialEq + Clone {
@@ -77,21 +77,40 @@ impl CatalogValues {
 
     /// Lists the readable rows in the local catalog whose name starts with `prefix`, ordered by name.
     pub fn documents<T: Document>(&self, prefix: &str) -> Vec<(String, T)> {
-        let mut found = Vec::new();
-        let mut after: Option<String> = None;
-        loop {
-            let page = self.values(T::KIND, prefix, after.as_deref(), ROWS_PER_PAGE);
-            let is_last = page.len() < ROWS_PER_PAGE;
-            after = page.last().map(|(name, _)| name.clone());
-            let read = |(name, value): (String, bytes::Bytes)| {
+        self.documents_after(prefix, None).collect()
+    }
+
+    /// Like [`Self::documents`], from after the row whose name is `prefix` followed by `after`. Rows are read as the
+    /// iterator advances, so a page of a list costs only its own rows.
+    pub fn documents_after<T: Document>(
+        &self,
+        prefix: &str,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = (String, T)> + use<T> {
+        let after = after.map(|name| format!("{prefix}{name}"));
+        self.scan_values(T::KIND, prefix, after)
+            .filter_map(|(name, value)| {
                 let row = decode_row(T::KIND, &name, &value).ok()?;
                 Some((name, row))
-            };
-            found.extend(page.into_iter().filter_map(read));
-            if is_last {
-                return found;
-            }
-        }
+            })
+    }
+
+    /// The values of a kind whose names start with `prefix` and follow `after`, read as the iterator advances.
+    pub fn scan_values(
+        &self,
+        kind: &'static str,
+        prefix: &str,
+        mut after: Option<String>,
+    ) -> impl Iterator<Item = (String, bytes::Bytes)> + use<> {
+        let (broker, prefix) = (crate::Broker::clone(self), prefix.to_owned());
+        let pages = std::iter::from_fn(move || {
+            let page = broker
+                .catalog()
+                .values(kind, &prefix, after.as_deref(), ROWS_PER_PAGE);
+            after = Some(page.last()?.0.clone());
+            Some(page)
+        });
+        pages.flatten()
     }
 
     /// Updates a row with optimistic concurrency. `edit` maps the current row to the new row and a result, and is

@@ -96,31 +96,37 @@ impl<'a> Alarms<'a> {
     }
 
     /// The sorted names of the alarms of some types that follow `after`.
-    fn names(self, types: &[AlarmType], after: Option<&str>) -> Vec<String> {
+    fn names(
+        self,
+        types: &[AlarmType],
+        after: Option<&str>,
+    ) -> impl Iterator<Item = String> + use<> {
         let (prefix, after) = (self.key(""), after.map(|name| self.key(name)));
-        let rows = |alarm_type| {
-            self.broker
-                .catalog()
-                .values(kind(alarm_type), &prefix, after.as_deref(), usize::MAX)
-        };
-        let mut names: Vec<_> = types
-            .iter()
-            .copied()
-            .flat_map(rows)
-            .map(|(mut key, _)| key.split_off(prefix.len()))
-            .collect();
-        names.sort();
-        names.dedup();
-        names
+        let catalog = self.broker.catalog();
+        let mut scans = Vec::from_iter(types.iter().map(|of| {
+            catalog
+                .scan_values(kind(*of), &prefix, after.clone())
+                .peekable()
+        }));
+        std::iter::from_fn(move || {
+            let mut first = scans
+                .iter_mut()
+                .filter_map(|scan| Some(scan.peek()?.0.clone()))
+                .min()?;
+            for scan in &mut scans {
+                scan.next_if(|(key, _)| *key == first);
+            }
+            Some(first.split_off(prefix.len()))
+        })
     }
 
     pub(crate) fn all_names(self) -> Vec<String> {
-        self.names(&TYPES, None)
+        self.names(&TYPES, None).collect()
     }
 
     /// The alarms that follow `after`, by name. Each is read when the iterator reaches it.
     pub(crate) fn list(self, after: Option<&str>) -> impl Iterator<Item = Alarm> + use<'a> {
-        let names = self.names(&TYPES, after).into_iter();
+        let names = self.names(&TYPES, after);
         names.filter_map(move |name| self.get(&name))
     }
 
@@ -189,7 +195,7 @@ impl<'a> Alarms<'a> {
             Ok(alarm)
         };
         // An alarm must be able to change state even if its account has reached its storage quota.
-        let broker = &self.broker.with_quota_mode(QuotaMode::Reserve);
+        let broker = &self.broker.with_quota_mode(QuotaMode::Exempt);
         Alarms { broker, ..self }.update(name, &edit).await
     }
 

@@ -4,7 +4,7 @@ use levada_host::Failure;
 use levada_shapes::Convert as _;
 use levada_wire::AwsError;
 
-use super::call::{Call, paginate};
+use super::call::Call;
 use super::rows;
 use crate::api_destinations::model::{Connection, Destination};
 use crate::api_destinations::request::Request;
@@ -107,19 +107,17 @@ pub(super) async fn list(
     call: Call<'_>,
     input: &shapes::ListApiDestinationsRequest,
 ) -> Result<shapes::ListApiDestinationsResponse, Failure> {
-    let mut rows: Vec<Destination> = rows::list(call, input.name_prefix.as_deref())?;
-    rows.retain(|row| {
+    let page = (
+        input.name_prefix.as_deref(),
+        input.next_token.as_deref(),
+        input.limit,
+    );
+    let (rows, next_token) = rows::list(call, page, |row: &Destination| {
         input
             .connection_arn
             .as_ref()
             .is_none_or(|arn| *arn == row.settings.connection_arn)
-    });
-    let next_token = paginate(
-        &mut rows,
-        |row| &row.settings.name,
-        input.next_token.as_ref(),
-        input.limit,
-    );
+    })?;
     Ok(shapes::ListApiDestinationsResponse {
         api_destinations: Some(
             rows.into_iter()

@@ -5,7 +5,7 @@ use levada_host::Failure;
 use levada_shapes::Convert as _;
 use levada_wire::AwsError;
 
-use super::call::{Call, paginate};
+use super::call::Call;
 use super::rows;
 use crate::api_destinations::model::Connection;
 use crate::api_destinations::request::{Request, is_reserved};
@@ -221,14 +221,14 @@ pub(super) async fn list(
     call: Call<'_>,
     input: &shapes::ListConnectionsRequest,
 ) -> Result<shapes::ListConnectionsResponse, Failure> {
-    let mut rows: Vec<Connection> = rows::list(call, input.name_prefix.as_deref())?;
-    rows.retain(|row| input.connection_state.is_none() || input.connection_state == state(row));
-    let next_token = paginate(
-        &mut rows,
-        |row| &row.settings.name,
-        input.next_token.as_ref(),
+    let page = (
+        input.name_prefix.as_deref(),
+        input.next_token.as_deref(),
         input.limit,
     );
+    let (rows, next_token) = rows::list(call, page, |row: &Connection| {
+        input.connection_state.is_none() || input.connection_state == state(row)
+    })?;
     let summary = |row: Connection| shapes::Connection {
         connection_state: state(&row),
         state_reason: None,

@@ -47,16 +47,25 @@ pub(super) fn read<T: Settings>(call: Call<'_>, name: &str) -> Result<Row<T>, Fa
 
 pub(super) fn list<T: Settings>(
     call: Call<'_>,
-    prefix: Option<&str>,
-) -> Result<Vec<Row<T>>, AwsError> {
+    (prefix, after, limit): (Option<&str>, Option<&str>, Option<u32>),
+    is_selected: impl Fn(&Row<T>) -> bool,
+) -> Result<(Vec<Row<T>>, Option<String>), AwsError> {
     call.authorize_account()?;
-    Ok(call
-        .broker()
-        .catalog()
-        .documents(&row_name(call, prefix.unwrap_or_default()))
-        .into_iter()
-        .map(|(_, row)| row)
-        .collect())
+    let after = after.map(|name| row_name(call, name));
+    let kind = <Row<T> as levada_broker::Document>::KIND;
+    let stored = call.broker().catalog().scan_values(
+        kind,
+        &row_name(call, prefix.unwrap_or_default()),
+        after,
+    );
+    let rows = stored
+        .filter_map(|(name, row)| levada_broker::decode_row::<Row<T>>(kind, &name, &row).ok());
+    let limit = limit.unwrap_or(super::call::PAGE_ITEMS_DEFAULT) as usize;
+    Ok(levada_host::pagination::take(
+        rows.filter(is_selected),
+        limit,
+        |row| row.settings.name().clone(),
+    ))
 }
 
 pub(super) async fn create<T: Settings>(

@@ -268,7 +268,6 @@ pub(super) async fn list(
         StreamHeader::find(call.broker, key).map(|row| stream_type(row.source.as_ref()))
     };
     let mut names = StreamKey::list(call.broker, call.key.account, &call.key.region, after)
-        .into_iter()
         .filter(|key| filter.is_none() || filter == type_of(key))
         .map(|key| key.name);
     let limit = input.limit.unwrap_or(LIST_LIMIT_DEFAULT) as usize;

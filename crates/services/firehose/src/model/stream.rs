@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use bytes::Bytes;
 use levada_broker::{Broker, RouteError, Stream};
 use levada_engine::proto::{CatalogError, ValueWrite};
 use levada_host::auth::cross_account::Requester;
@@ -21,7 +20,6 @@ pub(super) const PROGRESS_KIND: &str = "firehose-progress";
 const CHANNEL_REGION_SUFFIX: &str = "-channel";
 /// Maximum attempts of an update that conflicts with concurrent updates.
 const CHANGE_ATTEMPTS_MAX: usize = 16;
-const SCAN_PAGE_ROWS: usize = 1_000;
 
 /// Identifies a delivery stream. Its `Display` form is the name of its rows.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,12 +63,14 @@ impl StreamKey {
         account: AccountId,
         region: &Region,
         after: Option<&str>,
-    ) -> Vec<Self> {
-        scan(broker, &format!("{account}/{region}/"))
-            .iter()
-            .filter_map(|(name, _)| Self::parse(name))
-            .filter(|key| Some(key.name.as_str()) > after)
-            .collect()
+    ) -> impl Iterator<Item = Self> + use<> {
+        let prefix = format!("{account}/{region}/");
+        let rows = broker.catalog().scan_values(
+            STREAM_KIND,
+            &prefix,
+            after.map(|name| format!("{prefix}{name}")),
+        );
+        rows.filter_map(|(name, _)| Self::parse(&name))
     }
 
     pub(crate) fn arn(&self) -> String {
@@ -226,7 +226,7 @@ impl<D: Default + DeserializeOwned> StreamRow<D> {
 
     /// The rows of all accounts, including channels.
     pub(crate) fn all(broker: &Broker) -> BTreeMap<StreamKey, Self> {
-        scan(broker, "")
+        Vec::from_iter(broker.catalog().scan_values(STREAM_KIND, "", None))
             .iter()
             .filter_map(|(name, value)| Some((StreamKey::parse(name)?, decode(name, value)?)))
             .collect()
@@ -294,20 +294,5 @@ pub(super) fn row_write<T: Serialize>(
         name: key.to_string(),
         value: row.map(|row| serde_json::to_vec(row).unwrap_or_default().into()),
         if_version,
-    }
-}
-
-fn scan(broker: &Broker, prefix: &str) -> Vec<(String, Bytes)> {
-    let mut rows: Vec<(String, Bytes)> = Vec::new();
-    loop {
-        let after = rows.last().map(|(name, _)| name.as_str());
-        let page = broker
-            .catalog()
-            .values(STREAM_KIND, prefix, after, SCAN_PAGE_ROWS);
-        let is_last = page.len() < SCAN_PAGE_ROWS;
-        rows.extend(page);
-        if is_last {
-            return rows;
-        }
     }
 }

@@ -62,6 +62,18 @@ impl<'a> Call<'a> {
         rows_in(self.broker, self.caller.account, &self.caller.region)
     }
 
+    /// The caller's rows that follow the one named `after`, read as the iterator advances.
+    pub(super) fn rows_after<T: Document>(
+        &self,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = T> + use<T> {
+        let prefix = format!("{}/{}/", self.caller.account, self.caller.region);
+        self.broker
+            .catalog()
+            .documents_after(&prefix, after)
+            .map(|(_, row)| row)
+    }
+
     /// The URL at which the caller reaches a path of this node.
     pub(super) fn link(&self, path: &str) -> String {
         format!("{}{path}", self.caller.link_url(&self.host.options))

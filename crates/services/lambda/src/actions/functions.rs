@@ -204,9 +204,11 @@ pub(super) async fn list(
         .marker
         .as_deref()
         .and_then(|marker| marker.split('!').next());
-    let mut functions = call.rows::<Function>();
-    functions.retain(|function| Some(&*function.name) >= first);
-    let items = functions.iter().flat_map(|function| {
+    // Start just before the marker's function, which may have further versions.
+    let before = first.and_then(|name| name.get(..name.len().checked_sub(1)?));
+    let functions = call.rows_after::<Function>(before);
+    let items = functions.flat_map(|function| {
+        let function = &function;
         let key = call.key(&function.name);
         if input.function_version.is_none() {
             let summary =

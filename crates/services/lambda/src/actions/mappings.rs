@@ -276,20 +276,24 @@ pub(super) async fn list(
 ) -> Result<ListEventSourceMappingsResponse, Failure> {
     call.auth.resource("*")?;
     call.broker.catch_up_catalog().await?;
-    let mut mappings = call.rows::<Mapping>();
-    if let Some(name) = input.function_name {
-        let target = call.authorize(&name, None)?;
-        let function = target.key.to_string();
-        mappings.retain(|mapping| {
-            mapping.function == function
+    let target = input
+        .function_name
+        .map(|name| call.authorize(&name, None))
+        .transpose()?;
+    let is_selected = |mapping: &Mapping| {
+        let is_of_function = target.as_ref().is_none_or(|target| {
+            mapping.function == target.key.to_string()
                 && (target.qualifier.is_none() || mapping.scope() == target.scope())
         });
-    }
-    if let Some(arn) = input.event_source_arn {
-        mappings.retain(|mapping| mapping.source_arn == arn);
-    }
-    let items = mappings
-        .into_iter()
+        is_of_function
+            && input
+                .event_source_arn
+                .as_ref()
+                .is_none_or(|arn| mapping.source_arn == *arn)
+    };
+    let items = call
+        .rows_after::<Mapping>(input.marker.as_deref())
+        .filter(is_selected)
         .map(|mapping| (mapping.uuid.clone(), mapping));
     let (page, next_marker) =
         Page::with_limit(input.marker, input.max_items, PAGE_SIZE_MAX).select(items);

@@ -174,8 +174,7 @@ pub(super) async fn describe(
     let is_selected = |group: &Group| {
         let is_listed =
             |list: &Vec<String>| list.contains(&group.name) || list.contains(&group.arn());
-        group.name.starts_with(prefix.unwrap_or_default())
-            && group.name.contains(pattern.unwrap_or_default())
+        group.name.contains(pattern.unwrap_or_default())
             && input
                 .log_group_class
                 .is_none_or(|class| class == group.settings.class)
@@ -186,7 +185,7 @@ pub(super) async fn describe(
     let mut groups = Group::list(
         call.broker,
         owner,
-        paging.after.as_deref(),
+        (prefix.unwrap_or_default(), paging.after.as_deref()),
         paging.limit + 1,
         &is_selected,
     )?;

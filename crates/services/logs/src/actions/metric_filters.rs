@@ -99,7 +99,7 @@ pub(super) fn describe(
             Group::list(
                 call.broker,
                 (call.caller.account, &call.caller.region),
-                None,
+                ("", None),
                 paging.limit + 1,
                 &has_selected,
             )?

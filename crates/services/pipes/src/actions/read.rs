@@ -61,13 +61,12 @@ pub(super) fn list(
     call.host
         .access
         .permit_account(call.caller, "pipes:ListPipes")?;
-    let rows = call
-        .host
-        .broker()
-        .catalog()
-        .documents::<PipeRow>(&call.row_name(input.name_prefix.as_deref().unwrap_or_default()));
-    let rows = rows.into_iter().map(|(_, row)| row).filter(|row| {
-        Some(&row.settings.name) > input.next_token.as_ref()
+    let catalog = call.host.broker().catalog();
+    let rows = catalog.documents_after::<PipeRow>(&call.row_name(""), input.next_token.as_deref());
+    let rows = rows.map(|(_, row)| row).filter(|row| {
+        row.settings
+            .name
+            .starts_with(input.name_prefix.as_deref().unwrap_or_default())
             && row
                 .settings
                 .source

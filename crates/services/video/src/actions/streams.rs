@@ -36,7 +36,11 @@ impl Call<'_> {
         if input.kms_key_id.is_some() && !self.host.encryption().may_report_enabled() {
             return Err(invalid_argument(NO_MASTER_KEY));
         }
-        if VideoStream::list(self.broker, key.account, &key.region).len() >= STREAMS_MAX {
+        if self.broker.catalog().has_at_least_values(
+            <VideoStream as levada_broker::Document>::KIND,
+            &format!("{}/{}/", key.account, key.region),
+            STREAMS_MAX,
+        ) {
             let message =
                 format!("An account can have at most {STREAMS_MAX} video streams in a region.");
             return Err(ErrorKind::AccountStreamLimitExceeded.error(message).into());
@@ -149,8 +153,16 @@ impl Call<'_> {
         let max = input
             .max_results
             .map_or(PAGE_ITEMS_DEFAULT, |max| max as usize);
-        let mut rows = VideoStream::list(self.broker, self.caller.account, &self.caller.region);
-        rows.retain(|row| row.name.starts_with(&prefix) && (after.is_empty() || row.name > after));
+        let rows = VideoStream::list(
+            self.broker,
+            self.caller.account,
+            &self.caller.region,
+            Some(&after),
+        );
+        let rows = Vec::from_iter(
+            rows.filter(|row| row.name.starts_with(&prefix))
+                .take(max + 1),
+        );
         let next_token = (rows.len() > max).then(|| encode_token(&rows[max - 1].name));
         let mut streams = Vec::new();
         for row in rows.into_iter().take(max) {

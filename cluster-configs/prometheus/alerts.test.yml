@@ -141,6 +141,23 @@ tests:
         eval_time: 3m
         exp_samples: []
 
+  - name: memory alerts follow the level
+    interval: 1m
+    input_series:
+      - {series: 'levada_memory_level{instance="a"}', values: '0 1 1 2 3 0'}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="LevadaMemoryNearlyFull", instance="a"}', value: 1}
+      - expr: *firing
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="LevadaMemoryFull", instance="a"}', value: 1}
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: []
+
   - name: what a member reports about itself is one alert, whichever nodes export it
     interval: 1m
     input_series:

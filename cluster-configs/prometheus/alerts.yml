@@ -125,6 +125,20 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.address }} is nearly full"
           action: "Consume messages, free space or enlarge the volume. Do not stop another node."
+      - alert: LevadaMemoryNearlyFull
+        expr: levada_memory_level == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The memory of {{ $labels.instance }} is nearly full, and writes will be rejected if it keeps growing"
+          action: "Run `levada doctor` to see what uses it. Consume or delete data, or give the nodes more memory."
+      - alert: LevadaMemoryFull
+        expr: levada_memory_level > 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Writes are rejected because the memory of {{ $labels.instance }} is full"
+          action: "Run `levada doctor` to see what uses it. Consume or delete data, or give the nodes more memory."
       - alert: LevadaTaskFailed
         expr: increase(levada_task_failures_total[10m]) > 0
         labels: {severity: warning}

@@ -319,6 +319,7 @@ impl Machine {
         Environment {
             host: Host {
                 wall: Arc::new(wall),
+                memory: Default::default(),
                 blocking: Blocking::Inline,
                 end_process: Arc::new(move || ends.store(true, Ordering::Relaxed)),
             },

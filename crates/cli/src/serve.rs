@@ -60,6 +60,9 @@ pub(crate) struct Options {
     /// Allow changes from the web console, such as creating queues and publishing messages.
     #[arg(long)]
     console_changes: bool,
+    /// The memory that the node may use, such as 2GiB. The default is the limit of its cgroup, or the machine's memory.
+    #[arg(long, value_name = "SIZE")]
+    memory_limit: Option<String>,
     /// Serve requests, but run no deliveries, event source mappings, alarms or stream applications. Use it to delete a resource that crashes the node.
     #[arg(long)]
     pause_workers: bool,
@@ -89,6 +92,7 @@ impl Options {
                 "LEVADA_CONSOLE_CHANGES",
                 &console_changes,
             ),
+            ("--memory-limit", "LEVADA_MEMORY_LIMIT", &self.memory_limit),
             ("--template", "LEVADA_TEMPLATE", &self.template),
             ("--run-functions", "LEVADA_RUN_FUNCTIONS", &run_functions),
             ("--pause-workers", "LEVADA_PAUSE_WORKERS", &paused),

@@ -94,7 +94,7 @@ impl Services {
         };
         let host = Host::new(
             options,
-            Process::default(),
+            Process::new(broker.memory().clone()),
             broker,
             identity,
             senders.transports,

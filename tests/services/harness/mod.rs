@@ -152,6 +152,7 @@ fn run_on_this_thread(config: Config, test: Test) {
         let environment = Environment {
             host: Host {
                 wall: Arc::new(move || Timestamp::from_millis(clock.now_ms())),
+                memory: Default::default(),
                 blocking: Blocking::Inline,
                 end_process: Arc::new(|| panic!("the node aborted")),
             },

@@ -86,6 +86,11 @@ impl Broker {
         self.router.members().cluster()
     }
 
+    /// This node's memory.
+    pub fn memory(&self) -> &levada_capacity::MemoryPool {
+        self.router.memory()
+    }
+
     /// This node's ID.
     pub fn node(&self) -> levada_types::NodeId {
         self.router.node()

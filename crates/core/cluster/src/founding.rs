@@ -166,7 +166,11 @@ async fn create_cluster(
     // Every node uses the same deduplication key (origin and sequence number), so only the first proposal takes effect.
     let numbers = (router.members().cluster(), 1);
     catalog
-        .write_once(numbers, commands, REQUEST_TIMEOUT)
+        .write_once(
+            numbers,
+            commands.into_iter().map(Into::into).collect(),
+            REQUEST_TIMEOUT,
+        )
         .await
         .map(drop)
 }

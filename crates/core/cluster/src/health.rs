@@ -132,6 +132,10 @@ impl Health {
         router
             .members()
             .set_full_peers(full.map(|(node, _)| *node).collect());
+        let capacities = responses.iter().filter_map(|(node, gossip)| {
+            Some((*node, gossip.local_health.as_ref()?.capacity.clone()?))
+        });
+        router.set_peer_capacities(capacities.collect());
         let mut live: BTreeSet<NodeId> = router.members().all().into_keys().collect();
         let peers = &live - &BTreeSet::from([router.node()]);
         let dead_before = self.dead();

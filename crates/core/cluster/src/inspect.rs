@@ -311,7 +311,7 @@ fn check_checkpoints(
     let mut findings = Vec::new();
     let (mut saved, mut referenced) = (0, BTreeSet::new());
     for partition in stored_partitions(log) {
-        match load_checkpoint(checkpoints, log, partition) {
+        match load_checkpoint(checkpoints, log, partition, &Default::default()) {
             Ok(Some(checkpoint)) => {
                 saved += 1;
                 referenced.extend(block_ids(partition, &checkpoint.state));

@@ -139,6 +139,7 @@ impl LocalHealth {
                 .map(|node| node.0)
                 .collect(),
             diverged: self.diverged.clone(),
+            capacity: Some(router.capacity_report()),
         }
     }
 }

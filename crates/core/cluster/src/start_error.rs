@@ -27,6 +27,9 @@ pub enum StartError {
         "{0}. In a cluster, move the data directory aside and restart: the node rejoins as a new member and replicates its data from the other nodes. Restore a single node from a backup"
     )]
     Damaged(String),
+    /// The stored data does not fit the memory limit.
+    #[error("{0}")]
+    Memory(String),
     /// The node was removed from its cluster.
     #[error("{0}")]
     Removed(String),

@@ -433,10 +433,12 @@ pub struct TablePage {
     #[prost(message, optional, tag = "6")]
     pub unavailable: ::core::option::Option<TableUnavailable>,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TableSizeRequest {
     #[prost(uint64, tag = "1")]
     pub table: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub new_indexes: ::prost::alloc::vec::Vec<IndexConfig>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TableSizeReply {
@@ -444,6 +446,9 @@ pub struct TableSizeReply {
     pub items: u64,
     #[prost(uint64, tag = "2")]
     pub bytes: u64,
+    /// the estimated memory of the request's `new_indexes`
+    #[prost(uint64, tag = "3")]
+    pub new_index_memory: u64,
 }
 /// A table. The row is replaced as a whole, conditional on its version.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1648,7 +1653,7 @@ pub struct Proposal {
 pub struct Command {
     #[prost(
         oneof = "command::Kind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 92, 24, 100, 101, 102, 103, 110, 120, 121, 122, 123, 124, 130, 131, 140"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 90, 91, 92, 24, 100, 101, 102, 103, 110, 120, 121, 122, 123, 124, 130, 131, 140, 150"
     )]
     pub kind: ::core::option::Option<command::Kind>,
 }
@@ -1719,6 +1724,8 @@ pub mod command {
         FencedSend(super::FencedSend),
         #[prost(message, tag = "140")]
         ResolveClaims(super::ResolveClaims),
+        #[prost(message, tag = "150")]
+        SealTails(super::SealTails),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -1825,6 +1832,12 @@ pub struct DropResource {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Tick {}
+/// Moves the in-memory records of these queues, shards, topics and blob stores into blocks. Requires data format 10.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SealTails {
+    #[prost(uint64, repeated, tag = "1")]
+    pub logs: ::prost::alloc::vec::Vec<u64>,
+}
 /// Upgrades the partition to this data format, for both commands and snapshots. Proposed once every member supports the
 /// format. A lower format than the current one is ignored.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1846,6 +1859,10 @@ pub struct Receive {
     /// FIFO: a 16-byte hash of the receive attempt ID, or empty
     #[prost(bytes = "bytes", tag = "5")]
     pub attempt: ::prost::bytes::Bytes,
+    /// Messages that were received before are served first, and others only while few are in flight, so that the queue's
+    /// state does not grow. Requires data format 10.
+    #[prost(bool, tag = "6")]
+    pub conserves_memory: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReceiveOutcome {

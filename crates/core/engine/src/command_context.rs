@@ -105,3 +105,6 @@ pub(crate) struct ReceiveResult {
 /// Maximum number of dead letters that one receive moves to an outbox, which bounds the command's cost. The next
 /// receive continues with the rest: the queue stays claimable, and wakes a waiting receiver.
 pub(crate) const DEAD_LETTERS_PER_RECEIVE_MAX: usize = 256;
+
+/// A receive that conserves memory claims new messages only while fewer than this many are in flight.
+pub(crate) const CONSERVING_CLAIMS_MAX: usize = 100;

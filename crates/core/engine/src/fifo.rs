@@ -21,6 +21,7 @@ mod removal;
 mod resolve;
 mod rows;
 mod send;
+mod size;
 #[cfg(test)]
 mod tests;
 mod waiting;
@@ -130,7 +131,7 @@ impl FifoQueue {
                 claimed,
                 ..ReceiveResult::default()
             },
-            None => self.claim(context, receive.messages_max, visible_at, attempt),
+            None => self.claim(context, receive, visible_at, attempt),
         };
         if visible_at <= context.at {
             // With a timeout of 0, the messages become visible again, but not to this same receive.
@@ -144,7 +145,7 @@ impl FifoQueue {
     fn claim(
         &mut self,
         context: &mut CommandContext<'_>,
-        messages_max: u32,
+        receive: &Receive,
         visible_at: Timestamp,
         attempt: Option<attempts::AttemptKey>,
     ) -> ReceiveResult {
@@ -153,11 +154,12 @@ impl FifoQueue {
             .in_flight_max
             .saturating_sub(self.claims.len() as u64);
         // `max` is at most 10, so the cast cannot truncate.
-        let max = u64::from(messages_max.min(limits::RECEIVE_MESSAGES_MAX)).min(capacity) as usize;
+        let max = u64::from(receive.messages_max.min(limits::RECEIVE_MESSAGES_MAX)).min(capacity)
+            as usize;
         let mut received = ReceiveResult::default();
         while received.claimed.len() < max
             && received.dead.len() < DEAD_LETTERS_PER_RECEIVE_MAX
-            && let Some(group) = self.groups.next()
+            && let Some(group) = self.next_group(receive)
         {
             self.claim_from_group(context, group, (max, visible_at, attempt), &mut received);
         }
@@ -407,13 +409,8 @@ impl FifoQueue {
         }
         let visible = self.delay.refresh(context.at, context.config.delay_ms);
         self.groups.set_delayed_from(self.delay.delayed_from());
-        let end = visible.end;
         if !visible.is_empty() {
-            let groups = self.groups.unblocked_groups_in(visible);
-            let count = groups
-                .map(|group| self.groups.claimable_count(group, end))
-                .fold(0, u32::saturating_add);
-            context.wake(count);
+            context.wake(self.groups.claimable_count_in(visible));
         }
     }
 
@@ -501,7 +498,7 @@ impl FifoQueue {
 
     /// Whether a receive would find a message, ignoring the in-flight limit.
     pub(crate) fn has_claimable(&self) -> bool {
-        self.groups.next().is_some()
+        self.groups.has_next()
     }
 
     /// Whether a message is waiting or in flight.
@@ -518,12 +515,7 @@ impl FifoQueue {
 
     /// The positions of up to `max` ready messages, in the order in which a move task should `take` them.
     pub(crate) fn peek_ready(&self, max: usize) -> Vec<u64> {
-        let end = self.delay.delayed_from();
-        let groups = self.groups.unblocked_groups_in(0..end);
-        groups
-            .flat_map(|group| self.groups.claimable_below(group, end))
-            .take(max)
-            .collect()
+        self.groups.claimable_below(self.delay.delayed_from(), max)
     }
 
     /// Up to `max` ready messages starting at `from`, in position order, even if they wait behind an in-flight one.

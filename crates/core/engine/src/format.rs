@@ -5,7 +5,9 @@
 //! its newest, and rejects snapshots of a later one.
 
 /// The newest format that this version supports.
-pub const FORMAT: u32 = 9;
+pub const FORMAT: u32 = 10;
+/// The first format with `SealTails` and `Receive::conserves_memory`.
+pub const FORMAT_MEMORY: u32 = 10;
 /// The first format that version 0.4.0 cannot read. It changes no command, and marks the end of the rollback window.
 pub const FORMAT_PAGES: u32 = 9;
 /// The oldest format in which a node serves requests: that of the previous release. Older data is migrated first, so only

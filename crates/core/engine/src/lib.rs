@@ -23,7 +23,9 @@ mod partition;
 mod proposal_dedup;
 mod rank;
 mod shard;
+mod size;
 mod snapshot;
+mod solo;
 mod standard;
 mod table;
 #[cfg(test)]
@@ -45,10 +47,11 @@ pub use config::{
     topic_config_of,
 };
 pub use effects::{BlockRef, Effects, SealedBlock};
-pub use encoded_command::EncodedCommand;
-pub use format::{FORMAT, FORMAT_MIN, FORMAT_PAGES};
+pub use encoded_command::{EncodedCommand, Growth};
+pub use format::{FORMAT, FORMAT_MEMORY, FORMAT_MIN, FORMAT_PAGES};
 pub use log::Footprint;
-pub use partition::{Inconsistency, Partition};
+pub use partition::{Inconsistency, Partition, Tail};
+pub use size::{StateKind, StateSize};
 pub use snapshot::{RestoreError, to_packed_rows};
 pub use tier::{ObjectKey, TierUsage};
 pub use topic::fan_out::FanOut;

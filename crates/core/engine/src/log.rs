@@ -13,6 +13,7 @@ mod append;
 mod footprint;
 mod recovery;
 mod rows;
+mod size;
 mod tiering;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -26,11 +27,12 @@ pub use self::footprint::Footprint;
 pub(crate) use self::rows::{SECTION_BLOCKS, SECTION_HEADER, SECTION_TAIL, SECTION_TIMES};
 use crate::effects::{BlockRef, Effects, SealedBlock};
 use crate::proto::Record;
+use crate::size::release_unused;
 use crate::snapshot::{TrackedMap, UnchangedRange};
 use crate::view::{Location, LogSlice};
 
 /// Maximum bytes of in-memory records before they are moved to a block. It is large enough for a block to be a
-/// sequential write, and small enough for the tails of a thousand queues to fit in memory.
+/// sequential write. A node has smaller tails sealed when they are old, or when memory is short (`SealTails`).
 const TAIL_BYTES_MAX: usize = 256 * 1024;
 /// Maximum number of positions in the in-memory tail, so that one old message cannot retain the slots of millions of
 /// deleted ones.
@@ -234,6 +236,7 @@ impl Log {
         {
             self.time_index.pop_front();
         }
+        release_unused(&mut self.time_index);
     }
 
     /// A position below which all records have been removed.
@@ -400,6 +403,7 @@ impl Log {
             }
             self.time_index.pop_front();
         }
+        release_unused(&mut self.time_index);
         straddling
     }
 

@@ -11,6 +11,7 @@ use levada_types::Timestamp;
 use prost::Message;
 
 use crate::proto::{Outcome, ReceiveOutcome, outcome};
+use crate::size::{Measure, StateSize, allocation};
 use crate::snapshot::{Reader, RestoreError, Rows, Table, key_field};
 
 /// The idle time after which a proposer's cached outcomes are evicted. The limit far exceeds any caller's timeout.
@@ -28,6 +29,33 @@ struct Proposer {
     evicted_through: u64,
     /// The encoded outcomes by sequence number, each with a length prefix.
     outcomes: BTreeMap<u64, Bytes>,
+    /// The memory of the values of `outcomes`.
+    outcome_bytes: u64,
+}
+
+impl Proposer {
+    fn bytes(&self) -> u64 {
+        self.outcomes.size().memory + self.outcome_bytes
+    }
+
+    fn insert(&mut self, sequence: u64, encoded: &[u8]) {
+        self.outcome_bytes += allocation(encoded.len());
+        let replaced = self
+            .outcomes
+            .insert(sequence, Bytes::copy_from_slice(encoded));
+        self.outcome_bytes -= replaced.map_or(0, |replaced| allocation(replaced.len()));
+    }
+
+    fn evict_through(&mut self, sequence: u64) {
+        self.evicted_through = self.evicted_through.max(sequence);
+        while let Some(oldest) = self
+            .outcomes
+            .first_entry()
+            .filter(|oldest| *oldest.key() <= sequence)
+        {
+            self.outcome_bytes -= allocation(oldest.remove().len());
+        }
+    }
 }
 
 /// Whether a proposal was applied before.
@@ -44,6 +72,8 @@ pub(crate) struct ProposalDedup {
     proposers: BTreeMap<u64, Proposer>,
     /// Proposers by the time of their last proposal.
     by_last_proposal: BTreeSet<(Timestamp, u64)>,
+    /// The memory that the proposers own.
+    proposer_bytes: u64,
 }
 
 impl ProposalDedup {
@@ -54,7 +84,10 @@ impl ProposalDedup {
                 return;
             }
             self.by_last_proposal.pop_first();
-            self.proposers.remove(&origin);
+            self.proposer_bytes -= self
+                .proposers
+                .remove(&origin)
+                .map_or(0, |idle| idle.bytes());
         }
     }
 
@@ -73,8 +106,9 @@ impl ProposalDedup {
         // A proposer cannot acknowledge the proposal that it is sending.
         let acknowledged_through = acknowledged_through.min(sequence.saturating_sub(1));
         if acknowledged_through > proposer.evicted_through {
-            proposer.evicted_through = acknowledged_through;
-            proposer.outcomes = proposer.outcomes.split_off(&(acknowledged_through + 1));
+            self.proposer_bytes -= proposer.bytes();
+            proposer.evict_through(acknowledged_through);
+            self.proposer_bytes += proposer.bytes();
         }
         if sequence <= proposer.evicted_through {
             return ProposalStatus::Duplicate(Vec::new());
@@ -90,14 +124,14 @@ impl ProposalDedup {
         let Some(proposer) = self.proposers.get_mut(&origin) else {
             return;
         };
-        proposer
-            .outcomes
-            .insert(sequence, encode_outcomes(outcomes));
+        self.proposer_bytes -= proposer.bytes();
+        proposer.insert(sequence, &encode_outcomes(outcomes));
         if proposer.outcomes.len() > OUTCOMES_PER_PROPOSER_MAX
-            && let Some((oldest, _)) = proposer.outcomes.pop_first()
+            && let Some(oldest) = proposer.outcomes.keys().next().copied()
         {
-            proposer.evicted_through = proposer.evicted_through.max(oldest);
+            proposer.evict_through(oldest);
         }
+        self.proposer_bytes += proposer.bytes();
     }
 
     pub(crate) fn encode(&self, rows: &mut Rows) {
@@ -128,15 +162,15 @@ impl ProposalDedup {
             self.by_last_proposal.insert((proposer.last_at, origin));
         } else {
             let sequence = u64::from_be_bytes(key_field(key, 8, "lane")?);
-            proposer
-                .outcomes
-                .insert(sequence, Bytes::copy_from_slice(value));
+            self.proposer_bytes -= proposer.bytes();
+            proposer.insert(sequence, value);
+            self.proposer_bytes += proposer.bytes();
         }
         Ok(())
     }
 }
 
-fn encode_outcomes(outcomes: &[Outcome]) -> Bytes {
+fn encode_outcomes(outcomes: &[Outcome]) -> Vec<u8> {
     let mut out = Vec::with_capacity(outcomes.len() * OUTCOME_BYTES_ESTIMATE);
     for outcome in outcomes {
         // Encoding into a Vec cannot run out of space.
@@ -145,7 +179,7 @@ fn encode_outcomes(outcomes: &[Outcome]) -> Bytes {
             _ => outcome.encode_length_delimited(&mut out),
         };
     }
-    out.into()
+    out
 }
 
 fn without_records(receive: &ReceiveOutcome) -> Outcome {
@@ -171,6 +205,17 @@ fn decode_outcomes(mut encoded: Bytes) -> Vec<Outcome> {
         }
     }
     outcomes
+}
+
+impl Measure for ProposalDedup {
+    fn size(&self) -> StateSize {
+        let Self {
+            proposers,
+            by_last_proposal,
+            proposer_bytes,
+        } = self;
+        proposers.size() + by_last_proposal.size() + StateSize::of_memory(*proposer_bytes)
+    }
 }
 
 #[cfg(test)]
@@ -243,7 +288,7 @@ mod tests {
         let outcome = Outcome {
             kind: Some(outcome::Kind::Receive(receive)),
         };
-        let back = decode_outcomes(encode_outcomes(&[outcome]));
+        let back = decode_outcomes(encode_outcomes(&[outcome]).into());
         let Some(outcome::Kind::Receive(r)) = &back[0].kind else {
             panic!()
         };

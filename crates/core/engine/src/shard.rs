@@ -19,6 +19,7 @@ use crate::proto::{
     BatchSlice, CompressedBatch, NewRecord, PutRecordsOutcome, Record, ShardConfig,
     ShardQueueConfig,
 };
+use crate::size::{Measure, StateSize};
 use crate::snapshot::{Reader, RestoreError, Rows, single};
 use crate::tier::{Deletions, ShardTier};
 use crate::view::ShardView;
@@ -321,6 +322,27 @@ impl Shard {
         self.bytes_written = if r.is_empty() { 0 } else { r.u64()? };
         let is_valid = (1..=self.log.next_position()).contains(&self.horizon);
         is_valid.then_some(()).ok_or(RestoreError::Row("shard"))
+    }
+}
+
+impl Measure for Shard {
+    fn size(&self) -> StateSize {
+        let Self {
+            config: _,
+            horizon: _,
+            rate_window: _,
+            bytes_written: _,
+            due: _,
+            log,
+            tier,
+            savings,
+            queues,
+        } = self;
+        log.size()
+            + tier.size()
+            + savings.size()
+            + queues.size()
+            + queues.values().map(Measure::size).sum()
     }
 }
 

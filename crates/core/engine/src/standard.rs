@@ -28,14 +28,15 @@ use std::collections::BTreeSet;
 use levada_types::{Timestamp, limits};
 
 use crate::command_context::{
-    CLAIM_MS_MAX, Claim, CommandContext, DEAD_LETTERS_PER_RECEIVE_MAX, DeadLetter, ReceiveResult,
-    exceeds_claim_limit,
+    CLAIM_MS_MAX, CONSERVING_CLAIMS_MAX, Claim, CommandContext, DEAD_LETTERS_PER_RECEIVE_MAX,
+    DeadLetter, ReceiveResult, exceeds_claim_limit,
 };
 use crate::log::{Log, epoch_second};
 use crate::proto::{
     DeleteResult, Hold, NewMessage, NewVisibility, QueueConfig, ReceiptRef, Receive, Record, Sent,
     VisibilityResult,
 };
+use crate::size::{Measure, StateSize};
 use crate::snapshot::TrackedMap;
 use crate::transfer::hash_u64;
 use crate::view::{Counts, MessageView};
@@ -89,16 +90,17 @@ impl StandardQueue {
             trace: message.trace,
             ..Record::default()
         };
-        let tenant = self.tenants.tenant_of(&record.group);
-        let position = context.log.append(record, context.at, context.effects);
+        let position = context.log.next_position();
         if delay_ms > 0 {
+            let tenant = self.tenants.tenant_of(&record.group);
             self.delayed
                 .push(context.at.plus_millis(delay_ms), position, tenant);
             self.tenants.add_delayed(tenant, 1);
         } else {
-            self.tenants.add(tenant, position, position + 1);
+            self.tenants.add_message(&record.group, position);
             context.wake(1);
         }
+        context.log.append(record, context.at, context.effects);
         Sent {
             position,
             duplicate: false,
@@ -114,9 +116,9 @@ impl StandardQueue {
             record.sent_at = context.at.as_millis();
         }
         let sent_at = Timestamp::from_millis(record.sent_at);
-        let tenant = self.tenants.tenant_of(&record.group);
-        let position = context.log.append(record, context.at, context.effects);
-        self.tenants.add(tenant, position, position + 1);
+        let position = context.log.next_position();
+        let tenant = self.tenants.add_message(&record.group, position);
+        context.log.append(record, context.at, context.effects);
         if epoch_second(sent_at) < epoch_second(context.at) {
             self.send_times.trim(context.log.live_lower_bound());
             self.send_times
@@ -153,7 +155,7 @@ impl StandardQueue {
                 position,
                 tenant,
                 history,
-            }) = self.tenants.pick()
+            }) = self.pick(receive)
             else {
                 break;
             };
@@ -201,6 +203,16 @@ impl StandardQueue {
         // A receive claims at most 10 messages, so the cast cannot truncate.
         context.wake(zero_timeout.len() as u32);
         received
+    }
+
+    fn pick(&mut self, receive: &Receive) -> Option<PickedMessage> {
+        if receive.conserves_memory {
+            let requeued = self.tenants.pick_requeued();
+            if requeued.is_some() || self.claims.len() >= CONSERVING_CLAIMS_MAX {
+                return requeued;
+            }
+        }
+        self.tenants.pick()
     }
 
     /// Deletes the message if it was ever received. Succeeds without effect if it was not, or is already deleted.
@@ -463,5 +475,18 @@ impl StandardQueue {
         self.tenants.remove_in_flight(claim.tenant);
         context.wake(u32::from(was_full && self.has_claimable()));
         true
+    }
+}
+
+impl Measure for StandardQueue {
+    fn size(&self) -> StateSize {
+        let Self {
+            tenants,
+            claims,
+            timers,
+            delayed,
+            send_times,
+        } = self;
+        tenants.size() + claims.size() + timers.size() + delayed.size() + send_times.size()
     }
 }

@@ -26,6 +26,7 @@ use crate::proto::{
     Destination, Published, PublishedMessage, Record, Replay, ReplayOutcome, ReplayStatus,
     TopicConfig,
 };
+use crate::size::{Measure, StateSize};
 use crate::snapshot::{Reader, RestoreError, Rows, TrackedMap, list, single};
 use crate::transfer::{OutboxKind, Transfers};
 use crate::view::ShardView;
@@ -481,4 +482,19 @@ fn push_to_outbox(
     out.transfers
         .push(partition, ResourceId(to.queue), from, kind);
     out.effects.add_outbox_destination(partition);
+}
+
+impl Measure for Topic {
+    fn size(&self) -> StateSize {
+        let Self {
+            config: _,
+            archive_from: _,
+            due: _,
+            log,
+            deduplication,
+            replays,
+            fan_outs,
+        } = self;
+        log.size() + deduplication.size() + replays.size() + fan_outs.size()
+    }
 }

@@ -14,6 +14,7 @@ use levada_types::{PartitionId, ResourceId, Timestamp};
 use sha2::{Digest, Sha256};
 
 use crate::proto::{Deliver, Record, TransferItem};
+use crate::size::{Measure, StateSize, allocation, release_unused, reserve_one};
 use crate::snapshot::{Reader, RestoreError, Rows, Table, UnchangedRange, Writer, key_field};
 
 /// A pending transfer of one message, without its payload.
@@ -29,6 +30,18 @@ pub struct OutboxItem {
     pub position: u64,
     /// The reason for the transfer.
     pub kind: OutboxKind,
+}
+
+impl OutboxItem {
+    /// The memory that the item owns.
+    fn bytes(&self) -> u64 {
+        match &self.kind {
+            OutboxKind::DeadLetter { .. } => 0,
+            OutboxKind::Move { message_id: bytes } | OutboxKind::Publish { suffix: bytes, .. } => {
+                allocation(bytes.len())
+            }
+        }
+    }
 }
 
 /// Why a message is shipped to another queue.
@@ -264,6 +277,8 @@ pub(crate) struct Transfers {
     outboxes: BTreeMap<PartitionId, Outbox>,
     /// The number of items in all outboxes.
     item_count: usize,
+    /// The memory that those items own.
+    item_bytes: u64,
     /// The highest item number that was applied from each source partition.
     inbox: BTreeMap<PartitionId, u64>,
 }
@@ -275,11 +290,17 @@ impl Transfers {
         to: PartitionId,
         to_queue: ResourceId,
         (from_queue, position): (ResourceId, u64),
-        kind: OutboxKind,
+        mut kind: OutboxKind,
     ) {
         let outbox = self.outboxes.entry(to).or_default();
         outbox.last = outbox.last.saturating_add(1);
         let number = outbox.last;
+        // A slice of the command would keep its whole log entry in memory.
+        if let OutboxKind::Move { message_id: bytes } | OutboxKind::Publish { suffix: bytes, .. } =
+            &mut kind
+        {
+            *bytes = Bytes::copy_from_slice(bytes);
+        }
         let item = OutboxItem {
             number,
             to_queue,
@@ -287,6 +308,8 @@ impl Transfers {
             position,
             kind,
         };
+        self.item_bytes += item.bytes();
+        reserve_one(&mut outbox.items);
         outbox.items.push_back(item);
         self.item_count += 1;
     }
@@ -298,7 +321,10 @@ impl Transfers {
         };
         let done = outbox.items.partition_point(|item| item.number <= through);
         self.item_count -= done;
-        outbox.items.drain(..done).collect()
+        let delivered: Vec<_> = outbox.items.drain(..done).collect();
+        self.item_bytes -= delivered.iter().map(OutboxItem::bytes).sum::<u64>();
+        release_unused(&mut outbox.items);
+        delivered
     }
 
     /// Drops every item whose record is in the log of `queue`.
@@ -315,9 +341,12 @@ impl Transfers {
     pub(crate) fn drop_items_at(&mut self, queue: ResourceId, positions: &Range<u64>) {
         for outbox in self.outboxes.values_mut() {
             let before = outbox.items.len();
-            outbox
-                .items
-                .retain(|item| item.from_queue != queue || !positions.contains(&item.position));
+            outbox.items.retain(|item| {
+                let is_dropped = item.from_queue == queue && positions.contains(&item.position);
+                self.item_bytes -= if is_dropped { item.bytes() } else { 0 };
+                !is_dropped
+            });
+            release_unused(&mut outbox.items);
             self.item_count -= before - outbox.items.len();
             if outbox.items.len() < before {
                 outbox.unchanged = UnchangedRange::default();
@@ -414,6 +443,8 @@ impl Transfers {
                 if items.back().is_some_and(|last| last.number >= number) {
                     return Err(RestoreError::Row("transfer"));
                 }
+                self.item_bytes += item.bytes();
+                reserve_one(items);
                 items.push_back(item);
                 self.item_count += 1;
             }
@@ -481,6 +512,36 @@ fn decode_item(number: u64, r: &mut Reader<'_>) -> Result<OutboxItem, RestoreErr
         position,
         kind,
     })
+}
+
+impl Measure for Outbox {
+    fn size(&self) -> StateSize {
+        let Self {
+            items,
+            last,
+            unchanged,
+        } = self;
+        items.size()
+            + StateSize::of_changes(unchanged.changed_count(
+                items.front().map_or(0, |first| first.number)..last.saturating_add(1),
+                items.len(),
+            ))
+    }
+}
+
+impl Measure for Transfers {
+    fn size(&self) -> StateSize {
+        let Self {
+            item_count: _,
+            outboxes,
+            inbox,
+            item_bytes,
+        } = self;
+        outboxes.size()
+            + inbox.size()
+            + StateSize::of_memory(*item_bytes)
+            + outboxes.values().map(Measure::size).sum()
+    }
 }
 
 #[cfg(test)]

@@ -6,13 +6,16 @@
 //! - Above `UNCHECKPOINTED_BYTES_MAX`, the partitions with the most to replay are checkpointed.
 //! - Above the log's purge threshold, so are those that hold its oldest files, before raft-engine has to copy their
 //!   entries.
+//! - If unsaved changes take much of the memory or of the free disk space, so are the partitions with the most.
 //! - A failed or damaged checkpoint is written again after `RETRY_DELAY`.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
+use levada_capacity::Level;
 use levada_replica::Group;
+use levada_router::Router;
 use levada_types::PartitionId;
 use tokio::time::{Instant, sleep};
 
@@ -20,6 +23,9 @@ use crate::Maintenance;
 
 /// Maximum bytes of proposals since the last checkpoints, summed over all partitions: roughly what a restart replays.
 const UNCHECKPOINTED_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// Unsaved changes may take one of this many parts of the state's limit and of the free disk space, and this many bytes.
+const UNSAVED_SHARE: u64 = 8;
+const UNSAVED_BYTES_MIN: u64 = 1 << 20;
 /// A partition with anything to replay is checkpointed this often, so that the log can be purged.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(600);
 /// Interval at which to check whether checkpoints or reclamation are due.
@@ -58,6 +64,29 @@ pub(crate) fn log_purge_error(group: &Group, error: &io::Error) {
     }
 }
 
+/// Writes the checkpoints that release the most memory, while unsaved changes take too much.
+async fn release_memory(router: &Router, retries: &mut Retries) {
+    let memory = router.memory();
+    let share = if memory.level() == Level::Normal {
+        UNSAVED_SHARE
+    } else {
+        UNSAVED_SHARE * UNSAVED_SHARE
+    };
+    let bytes_max = (memory.state_limit() / share)
+        .min(router.spare_bytes() / UNSAVED_SHARE)
+        .max(UNSAVED_BYTES_MIN);
+    if memory.state().checkpoint_bytes() <= bytes_max {
+        return;
+    }
+    let mut groups = router.replicas().groups();
+    groups.sort_by_cached_key(|group| std::cmp::Reverse(group.memory_usage().checkpoint_bytes()));
+    for group in groups {
+        if memory.state().checkpoint_bytes() > bytes_max / 2 {
+            retries.attempt(&group, group.checkpoint()).await;
+        }
+    }
+}
+
 /// Writes checkpoints when a restart would have much to replay, or when old entries prevent the deletion of log files.
 pub(crate) async fn write_checkpoints(maintenance: Maintenance) {
     let replicas = maintenance.router.replicas();
@@ -68,6 +97,7 @@ pub(crate) async fn write_checkpoints(maintenance: Maintenance) {
             for group in replicas.take_checkpoint_requests() {
                 retries.attempt(&group, group.release_log()).await;
             }
+            release_memory(&maintenance.router, &mut retries).await;
         }
         let mut groups = Vec::from_iter(
             replicas

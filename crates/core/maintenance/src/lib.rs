@@ -8,6 +8,7 @@
 //! | `paused_replicas` | frees the space of replicas that a full disk has paused |
 //! | `repair` | replaces an unreadable block with a peer's copy |
 //! | `scrub` | rereads stored data, and reports what cannot be repaired |
+//! | `tails` | moves small backlogs from memory to blocks |
 
 mod checkpoints;
 mod compaction;
@@ -17,6 +18,7 @@ mod maintenance;
 mod paused_replicas;
 mod repair;
 pub mod scrub;
+mod tails;
 
 pub use maintenance::{Maintenance, State};
 pub use repair::{FetchFailure, fetch_from_peers};

@@ -9,7 +9,7 @@ use levada_storage::{CheckpointStore, LogStore};
 
 use crate::failed_reads::FailedReads;
 use crate::scrub::{self, ScrubSchedule, ScrubberHandle};
-use crate::{checkpoints, compaction, log_space, paused_replicas, repair};
+use crate::{checkpoints, compaction, log_space, paused_replicas, repair, tails};
 
 /// The stores of one node, and the state of their maintenance. The router owns it, so it cannot hold a router.
 pub struct State {
@@ -74,6 +74,7 @@ impl Maintenance {
         router.supervise("checkpoints", self, checkpoints::write_checkpoints);
         router.supervise("page-reclamation", self, checkpoints::reclaim_pages);
         router.supervise("compaction", router, compaction::compact_blocks);
+        router.supervise("tails", router, tails::seal_tails);
         router.supervise("space-reclamation", self, log_space::shrink_log);
         router.supervise(
             "paused-replicas",

@@ -11,7 +11,7 @@ use levada_cluster::{
     watch_disk, watch_for_removal, watch_members,
 };
 use levada_replica::Blocking;
-use levada_router::{Router, measure_loads, watch_health, watch_space};
+use levada_router::{Router, measure_loads, watch_health, watch_memory, watch_space};
 
 use crate::catch_up::track_catch_up;
 use crate::environment::Environment;
@@ -55,6 +55,7 @@ pub(crate) fn start(
     }
     router.supervise("clocks", &cluster, compare_clocks);
     router.supervise("replicas", &cluster, reconcile_replicas);
+    router.supervise("memory", &router, watch_memory);
     router.supervise("load", &router, measure_loads);
     let member = (cluster.clone(), bootstrap.clone(), membership.clone());
     router.supervise("members", &member, |(cluster, bootstrap, _)| {

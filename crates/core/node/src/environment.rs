@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
+use levada_capacity::{Cache, MemoryPool};
 use levada_cluster::{StartError, missing_blocks, missing_checkpoints};
 use levada_replica::Host;
 use levada_router::DiskSpaceProbe;
@@ -26,7 +27,7 @@ pub struct Stores {
     pub checkpoints: Arc<CheckpointStore>,
 }
 
-/// The directories of a node's stores, and their cipher.
+/// The directories of a node's stores, their cipher, and the memory for their caches.
 #[derive(Clone, Debug)]
 pub struct StorePaths {
     /// The directory of the Raft log.
@@ -37,11 +38,14 @@ pub struct StorePaths {
     pub checkpoints: std::path::PathBuf,
     /// The cipher of all stores, if they are encrypted.
     pub cipher: Option<Arc<Cipher>>,
+    /// The node's memory.
+    pub memory: MemoryPool,
 }
 
 impl StorePaths {
-    pub(crate) fn from_data_dir(dir: &DataDir) -> Self {
+    pub(crate) fn from_data_dir(dir: &DataDir, memory: MemoryPool) -> Self {
         Self {
+            memory,
             log: dir.log_path(),
             blocks: dir.blocks_path(),
             checkpoints: dir.checkpoints_path(),
@@ -56,7 +60,7 @@ pub type OpenStores = dyn Fn(&StorePaths) -> Result<Stores, StartError> + Send +
 /// A node's injected dependencies. The default uses the real clock, network and disk.
 #[derive(Clone)]
 pub struct Environment {
-    /// The wall clock, and the threads for blocking work.
+    /// The wall clock, the memory, and the threads for blocking work.
     pub host: Host,
     /// The transport to peers; `None` for TCP.
     pub transport: Option<Arc<dyn Transport>>,
@@ -99,6 +103,15 @@ impl Environment {
         }
     }
 
+    /// The settings of tiered storage, with a cache that fits the node's memory.
+    pub(crate) fn tier_options(&self) -> Option<TierOptions> {
+        let mut options = self.tier.clone()?;
+        options.cache_bytes = options
+            .cache_bytes
+            .min(self.host.memory.allowance(Cache::Tier));
+        Some(options)
+    }
+
     pub(crate) fn peer_options(&self) -> PeerOptions {
         PeerOptions {
             transport: self.transport.clone(),
@@ -113,6 +126,7 @@ pub(crate) fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Sto
     let log = open_store(&paths.log, LogOpenError::is_damage, |path| {
         let options = LogOptions {
             prefill_bytes,
+            cache_bytes: paths.memory.allowance(Cache::Log),
             ..LogOptions::with_cipher(cipher())
         };
         LogStore::open(path, options)
@@ -132,7 +146,14 @@ pub(crate) fn open_on_disk(paths: &StorePaths, prefill_bytes: u64) -> Result<Sto
     let blocks = open_store(
         &paths.blocks,
         |_| false,
-        |path| BlockStore::open(path, BlockOptions::with_cipher(cipher())),
+        |path| {
+            let options = BlockOptions {
+                cache_bytes: paths.memory.allowance(Cache::Blocks),
+                unwritten_bytes: paths.memory.allowance(Cache::UnwrittenBlocks),
+                ..BlockOptions::with_cipher(cipher())
+            };
+            BlockStore::open(path, options)
+        },
     )?;
     Ok(Stores {
         log,

@@ -13,7 +13,9 @@ use levada_cluster::{
 };
 use levada_maintenance::Maintenance;
 use levada_placement::REPLICATION_FACTOR;
-use levada_replica::{Group, KnownCommits, ReplicaOptions, Replicas};
+use levada_replica::{
+    Group, KnownCommits, ReplicaOptions, Replicas, measure_checkpoints, memory_shortage,
+};
 use levada_router::tier::Tier;
 use levada_router::{Members, Records, Router, RouterComponents};
 use levada_rpc::{Identity, PeerOptions, PeerServer, Peers, Roster, TransportServer};
@@ -96,6 +98,19 @@ async fn start_once(
     };
     let (opened, membership) = match open.await {
         Ok(opened) => opened,
+        Err(StartFailure::Failed(StartError::Memory(_))) => {
+            let checkpoints = early.stores.checkpoints.clone();
+            let needed = environment
+                .host
+                .blocking
+                .run(move || measure_checkpoints(&checkpoints))
+                .await;
+            let error = StartError::Memory(memory_shortage(
+                &environment.host.memory,
+                needed.unwrap_or(0),
+            ));
+            return Err(abort_start(early, error.into()).await);
+        }
         Err(error) => return Err(abort_start(early, error).await),
     };
     let (broker, cluster, maintenance, router) = opened;
@@ -189,7 +204,10 @@ async fn open_directory(
     options: &NodeOptions,
 ) -> Result<(DataDir, Option<(u64, Membership)>), StartError> {
     let (path, keys) = (options.data_dir.clone(), environment.master_keys.clone());
-    let on_phase = environment.on_start_phase.clone();
+    let (on_phase, memory) = (
+        environment.on_start_phase.clone(),
+        environment.host.memory.clone(),
+    );
     let open = move || {
         let unusable = |error: DataDirError| StartError::DataDir(error.to_string());
         let mut dir = DataDir::open(&path).map_err(unusable)?;
@@ -202,7 +220,7 @@ async fn open_directory(
             .map_err(|error| storage_error(error.is_damage(), error.to_string()))?;
         // Check the plaintext stores first, because missing files cannot be put back after the others are encrypted.
         if stored.is_some() && keys.is_some() && dir.node().encryption.is_none() {
-            open_on_disk(&StorePaths::from_data_dir(&dir), 0)?;
+            open_on_disk(&StorePaths::from_data_dir(&dir, memory), 0)?;
         }
         // Report progress, because unlocking is slow if it has to encrypt a lot of existing data.
         let progress = |percent: usize| on_phase(StartPhase::Encrypting { percent });
@@ -225,7 +243,7 @@ async fn open_bootstrap_components(
     let (cluster, membership) = stored.unwrap_or_default();
     (environment.on_start_phase)(StartPhase::Loading);
     let (paths, open) = (
-        StorePaths::from_data_dir(&dir),
+        StorePaths::from_data_dir(&dir, environment.host.memory.clone()),
         environment.open_stores.clone(),
     );
     let is_encrypted = paths.cipher.is_some();
@@ -340,7 +358,7 @@ async fn open_node(
         blocks: early.stores.blocks.clone(),
         members: members.clone(),
         blocking,
-        tier: Tier::new(environment.tier.clone(), early.is_encrypted, blocking),
+        tier: Tier::new(environment.tier_options(), early.is_encrypted, blocking),
         repair: maintenance.clone(),
         has_repaired_block: false.into(),
     });
@@ -388,7 +406,10 @@ async fn open_node(
 
 fn unreadable_partition_error(partition: PartitionId, error: &std::io::Error) -> StartError {
     let message = format!("failed to read the stored data of {partition}: {error}");
-    storage_error(error.kind() == std::io::ErrorKind::InvalidData, message)
+    match error.kind() {
+        std::io::ErrorKind::OutOfMemory => StartError::Memory(message),
+        kind => storage_error(kind == std::io::ErrorKind::InvalidData, message),
+    }
 }
 
 async fn open_catalog(replicas: &Replicas) -> Result<Arc<Group>, StartError> {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 use levada_broker::QueueCounts;
+use levada_router::proto::CapacityReport;
 use levada_types::ResourceId;
 
 use crate::Node;
@@ -39,6 +40,10 @@ pub struct NodeStats {
     pub commits: u64,
     /// The sum of the commit latencies, in microseconds.
     pub commit_micros_sum: u64,
+    /// How full this node is.
+    pub capacity: CapacityReport,
+    /// The writes that this node has rejected for lack of memory, and of disk space.
+    pub rejected_writes: [u64; 2],
 }
 
 impl Node {
@@ -67,6 +72,11 @@ impl Node {
         let commits = local_groups.iter().map(|group| group.commits());
         let (commits, commit_micros_sum) = commits.fold((0, 0), |a, b| (a.0 + b.0, a.1 + b.1));
         NodeStats {
+            capacity: CapacityReport {
+                uses: self.router.memory_uses(),
+                ..self.router.capacity_report()
+            },
+            rejected_writes: self.router.rejected_writes(),
             queues: queues
                 .into_iter()
                 .map(|(id, (counts, age))| (id, counts, age))

@@ -1,9 +1,10 @@
-//! What replicas need from their host: a wall clock, a way to run blocking work, and a way to abort the process.
+//! What replicas need from their host: a wall clock, memory, a way to run blocking work, and a way to abort the process.
 
 use std::fmt;
 use std::io;
 use std::sync::Arc;
 
+use levada_capacity::MemoryPool;
 use levada_types::Timestamp;
 use tokio::task::JoinHandle;
 
@@ -12,6 +13,8 @@ use tokio::task::JoinHandle;
 pub struct Host {
     /// The wall clock. It may be wrong, and it may jump.
     pub wall: Arc<dyn Fn() -> Timestamp + Send + Sync>,
+    /// The node's memory.
+    pub memory: MemoryPool,
     /// Where blocking disk I/O runs.
     pub blocking: Blocking,
     /// Aborts the process after an unrecoverable error.
@@ -22,6 +25,7 @@ impl Default for Host {
     fn default() -> Self {
         Self {
             wall: Arc::new(levada_types::clock::wall),
+            memory: MemoryPool::default(),
             blocking: Blocking::OnThreads,
             end_process: Arc::new(|| std::process::abort()),
         }

@@ -47,6 +47,7 @@ pub use group::{
     RowWatch, WriteBarrier,
 };
 pub use host::{Blocking, BlockingTask, Host};
+pub use machine::memory::{measure_checkpoints, memory_shortage, state_memory};
 pub use machine::{LoadedCheckpoint, block_id, load_checkpoint};
 pub use receive_limit::{ReceiveLimit, SpaceLimit};
 pub use removed_replicas::is_tombstone;

@@ -2,6 +2,7 @@
 
 mod checkpoint;
 mod cut_points;
+pub(crate) mod memory;
 mod origins;
 
 use std::io;
@@ -9,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use futures::{Stream, TryStreamExt};
+use levada_capacity::StateUsage;
 use levada_engine::proto::Outcome;
 use levada_engine::{BlockRef, Effects, Partition, read_proposal};
 use levada_storage::blocks::{BlockId, BlockStore, PinGuard};
@@ -20,6 +22,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot};
 
 pub use self::checkpoint::{LoadedCheckpoint, load_checkpoint};
+use self::memory::ReplicaMemory;
 use self::origins::Origins;
 use crate::backup::CutPoint;
 use crate::codec::{LogId, RaftMembership};
@@ -55,6 +58,7 @@ pub(crate) struct CheckpointIndexes {
 
 struct State {
     partition: Partition,
+    memory: ReplicaMemory,
     /// The changes that were taken from `partition`, but that no checkpoint has yet.
     unsaved: Option<Arc<Changes>>,
     /// Set if the checkpoint is not an earlier state of `partition`, so that changes do not apply to it.
@@ -82,6 +86,7 @@ impl AppliedState {
     ) -> io::Result<Self> {
         let mut state = State {
             partition: Partition::new(id),
+            memory: ReplicaMemory::new(&host.memory),
             unsaved: None,
             differs_from_checkpoint: false,
             last: None,
@@ -91,11 +96,13 @@ impl AppliedState {
             tiered: Vec::new(),
             cut_points: Vec::new(),
         };
-        match load_checkpoint(&checkpoints, &log, id)? {
+        match load_checkpoint(&checkpoints, &log, id, &host.memory)? {
             Some(loaded) => {
                 (state.partition, state.last, state.membership) =
                     (loaded.state, loaded.last, loaded.membership);
                 state.clock.observe(state.partition.last_applied_at());
+                state.memory.reset(&state.partition);
+                memory::check_state_fits(&host.memory)?;
             }
             None if checkpoints.partitions().contains(&id) => checkpoints.remove(id)?,
             None => {}
@@ -155,6 +162,10 @@ impl AppliedState {
 
     pub(crate) fn bytes_since_checkpoint(&self) -> u64 {
         self.bytes_since_checkpoint.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn memory_usage(&self) -> StateUsage {
+        self.lock().memory.usage()
     }
 
     pub(crate) fn applied_bytes(&self) -> u64 {
@@ -221,6 +232,8 @@ impl AppliedState {
         }
         self.events.add(effects);
         self.events.due(state.partition.next_due());
+        state.memory.update(&state.partition);
+        memory::check_state_fits(&self.host.memory)?;
         Ok(outcomes)
     }
 
@@ -237,7 +250,8 @@ impl AppliedState {
         let index = meta.last_log_id.map_or(0, |last| last.index);
         let mut state = self.lock();
         state.clock.observe(partition.last_applied_at());
-        state.partition = partition;
+        state.memory.reset(&partition);
+        let replaced = std::mem::replace(&mut state.partition, partition);
         state.unsaved = None;
         state.differs_from_checkpoint =
             self.checkpoints.base(self.id).meta.applied_index != index + 1;
@@ -245,7 +259,7 @@ impl AppliedState {
         state.origins.clear();
         state.last = meta.last_log_id;
         state.membership = meta.last_membership.clone();
-        drop(state);
+        drop((state, replaced));
         self.record_checkpoint(index);
         self.blocks.retain(self.id, &live);
         self.events.snapshot_installed();
@@ -304,6 +318,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Strm: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
         while let Some((entry, responder)) = entries.try_next().await? {
+            memory::wait_for_disk(&self.applied.host.memory, &self.applied.blocks).await;
             let outcomes = {
                 let mut state = self.applied.lock_for_apply().await?;
                 let outcomes = match entry.payload {

@@ -19,14 +19,10 @@ use crate::network;
 const RESYNC_BYTES_PER_S: u64 = 140 * 1024 * 1024;
 /// The longest time that one replication message is delayed, well below the time after which a leader drops a stalled
 /// learner.
-const MESSAGE_DELAY_MAX: Duration = Duration::from_secs(4);
+pub(crate) const MESSAGE_DELAY_MAX: Duration = Duration::from_secs(4);
 /// A request of at most this size that ends with an uncommitted entry does not count as catching up. A replica on a
 /// full disk can therefore accept the few entries that it missed during a leader change.
 const SMALL_BATCH_BYTES: usize = 256 * 1024;
-/// Maximum bytes of blocks not yet written to disk before incoming snapshots pause: twice the block store's budget.
-const UNWRITTEN_BYTES_MAX: usize = 128 * 1024 * 1024;
-/// The interval at which a paused snapshot checks the block store.
-const DISK_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// Which replicas stop accepting data while the node's disk is full. The catalog is exempt.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -123,14 +119,6 @@ impl ReceiveLimit {
         }
     }
 
-    /// Applies backpressure to a snapshot that arrives faster than the disk can write it.
-    pub(crate) async fn wait_for_disk(unwritten_bytes: impl Fn() -> usize) {
-        let deadline = Instant::now() + MESSAGE_DELAY_MAX;
-        while unwritten_bytes() > UNWRITTEN_BYTES_MAX && Instant::now() < deadline {
-            tokio::time::sleep(DISK_POLL_INTERVAL).await;
-        }
-    }
-
     /// Decodes a leader's AppendEntries requests to `node`, whose log ends at `log_end`. For a replica that is being
     /// moved here, throttles the entries that were committed before the move.
     pub(crate) fn decode_append_stream(
@@ -201,18 +189,7 @@ impl ReceiveLimit {
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt as _;
-
     use super::*;
-
-    #[tokio::test(start_paused = true)]
-    async fn snapshot_pauses_while_disk_is_behind() {
-        let wait = |bytes: usize| ReceiveLimit::wait_for_disk(move || bytes);
-        assert!(wait(UNWRITTEN_BYTES_MAX).now_or_never().is_some());
-        assert!(wait(UNWRITTEN_BYTES_MAX + 1).now_or_never().is_none());
-        let limited = tokio::time::timeout(2 * MESSAGE_DELAY_MAX, wait(usize::MAX));
-        assert!(limited.await.is_ok());
-    }
 
     #[test]
     fn move_rate_limit_ends_after_first_snapshot() {

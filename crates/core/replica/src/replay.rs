@@ -36,7 +36,7 @@ impl<'a> Replay<'a> {
         checkpoints: &CheckpointStore,
         id: PartitionId,
     ) -> io::Result<Option<Self>> {
-        let loaded = load_checkpoint(checkpoints, log, id)?;
+        let loaded = load_checkpoint(checkpoints, log, id, &Default::default())?;
         let (state, applied) = loaded.map_or_else(
             || (Partition::new(id), None),
             |loaded| (loaded.state, loaded.last),

@@ -176,6 +176,16 @@ impl Replicas {
         Ok(group)
     }
 
+    /// The counters of the node's Raft log.
+    pub fn log_stats(&self) -> &levada_storage::log::LogStats {
+        self.log.stats()
+    }
+
+    /// The node's memory.
+    pub const fn memory(&self) -> &levada_capacity::MemoryPool {
+        &self.options.host.memory
+    }
+
     /// Whether the disk holds a replica of the partition that has a vote or entries.
     pub fn has_replica(&self, partition: PartitionId) -> bool {
         removed_replicas::has_replica(partition, &self.log)

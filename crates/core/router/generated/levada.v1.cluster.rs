@@ -332,6 +332,45 @@ pub struct MemberHealth {
     pub reverted: ::prost::alloc::vec::Vec<u64>,
     #[prost(message, repeated, tag = "5")]
     pub diverged: ::prost::alloc::vec::Vec<DivergedData>,
+    #[prost(message, optional, tag = "6")]
+    pub capacity: ::core::option::Option<CapacityReport>,
+}
+/// How full a member is, and what uses its memory. Levels are indexes in `Level::ALL` of the `capacity` crate.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct CapacityReport {
+    #[prost(uint32, tag = "1")]
+    pub memory_level: u32,
+    #[prost(uint32, tag = "2")]
+    pub disk_level: u32,
+    /// the accounts that are rejected first
+    #[prost(uint64, repeated, tag = "3")]
+    pub heaviest_in_memory: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, repeated, tag = "4")]
+    pub heaviest_on_disk: ::prost::alloc::vec::Vec<u64>,
+    #[prost(uint64, tag = "5")]
+    pub limit_bytes: u64,
+    #[prost(uint64, tag = "6")]
+    pub resident_bytes: u64,
+    #[prost(uint64, tag = "7")]
+    pub state_bytes: u64,
+    #[prost(uint64, tag = "8")]
+    pub state_limit_bytes: u64,
+    /// by kind of state, cache and work
+    #[prost(message, repeated, tag = "9")]
+    pub uses: ::prost::alloc::vec::Vec<MemoryUse>,
+    /// the largest first
+    #[prost(message, repeated, tag = "10")]
+    pub accounts: ::prost::alloc::vec::Vec<MemoryUse>,
+    /// the largest first
+    #[prost(message, repeated, tag = "11")]
+    pub resources: ::prost::alloc::vec::Vec<MemoryUse>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MemoryUse {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
 }
 /// A directory that was set aside with committed entries that the cluster lacks or may lack.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

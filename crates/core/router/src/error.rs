@@ -16,6 +16,12 @@ pub enum RouteError {
     /// Free disk space is below the node's reserve. The request had no effect.
     #[error("the server's disk is nearly full")]
     DiskFull,
+    /// A node has no memory for more state. The request had no effect.
+    #[error("the server's memory is nearly full")]
+    MemoryFull {
+        /// Whether only the accounts that use the most are rejected.
+        only_heaviest: bool,
+    },
     /// The change would exceed the account's metadata quota. The request had no effect.
     #[error(
         "Account {0} has reached its metadata_bytes quota. Delete unused resources, or ask the operator to run `levada quotas set {0} --metadata-bytes SIZE`."

@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use levada_engine::EncodedCommand;
 use levada_engine::proto::{
-    ClaimResolution, Command, Outcome, Proposal, ReceiptRef, Resolution, Tick, command,
+    ClaimResolution, Outcome, Proposal, ReceiptRef, Resolution, Tick, command,
 };
 use levada_replica::Group;
 use levada_types::{NodeId, PartitionId, ResourceId, boxed};
-use prost::Message as _;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -257,22 +256,19 @@ impl PartitionRoute {
     pub async fn write_once(
         &self,
         (origin, sequence): (u64, u64),
-        kinds: Vec<command::Kind>,
+        commands: Vec<EncodedCommand>,
         timeout: Duration,
     ) -> Result<Outcome, RouteError> {
         let proposal = Proposal {
             origin,
             sequence,
             acknowledged_through: 0,
-            commands: kinds
-                .into_iter()
-                .map(|kind| Command { kind: Some(kind) })
-                .collect(),
+            commands: Vec::new(),
         };
         let encoded = EncodedProposal {
-            proposal: proposal.encode_to_vec().into(),
+            proposal: EncodedCommand::join(&commands, &proposal),
             claims_from: Vec::new(),
-            count: proposal.commands.len(),
+            count: commands.len(),
             can_batch: false,
             expires_at_ms: crate::expiry::current(),
         };

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use crate::capacity::Capacity;
 use crate::catalog::LocalCatalog;
 use crate::dropped::DropCounters;
 use crate::hooks::{Hooks, Watcher};
@@ -82,8 +83,7 @@ pub(crate) struct Shared {
     partitions: RwLock<BTreeMap<PartitionId, Arc<PartitionRoute>>>,
     loads: Loads,
     dropped: DropCounters,
-    /// The disk is nearly full, so sends are rejected.
-    pub(crate) disk_full: AtomicBool,
+    pub(crate) capacity: Capacity,
     /// The node is shutting down, and must not regain any leadership.
     shutting_down: AtomicBool,
     stop: CancellationToken,
@@ -105,6 +105,7 @@ impl Router {
     /// Creates a router without routes; see [`Router::add_route`].
     pub fn new(components: RouterComponents) -> Self {
         let shared = Shared {
+            capacity: Capacity::new(components.replicas.memory()),
             node: components.node,
             members: components.members,
             replicas: components.replicas,
@@ -115,7 +116,6 @@ impl Router {
             partitions: RwLock::default(),
             loads: Loads::default(),
             dropped: DropCounters::default(),
-            disk_full: AtomicBool::new(false),
             shutting_down: AtomicBool::new(false),
             stop: components.stop,
             tasks: TaskTracker::new(),
@@ -422,8 +422,24 @@ impl Router {
         command: EncodedCommand,
     ) -> Result<(Outcome, u64), RouteError> {
         let route = self.route(partition).ok_or(RouteError::Unavailable)?;
-        let applied = route.writes.submit(command, 0, REQUEST_TIMEOUT).await?;
+        let submit = |command| route.writes.submit(command, 0, REQUEST_TIMEOUT);
+        let applied = self.admit(partition, command, submit).await?;
         Ok((applied.outcome, applied.index))
+    }
+
+    /// Like [`Self::write`], but idempotent; see [`PartitionRoute::write_once`].
+    #[boxed]
+    pub async fn write_once(
+        &self,
+        partition: PartitionId,
+        key: (u64, u64),
+        command: EncodedCommand,
+    ) -> Result<Outcome, RouteError> {
+        let route = self.route(partition).ok_or(RouteError::Unavailable)?;
+        self.admit(partition, command, |command| {
+            route.write_once(key, vec![command], REQUEST_TIMEOUT)
+        })
+        .await
     }
 
     /// Changes the catalog, and waits until the local catalog has applied the change.

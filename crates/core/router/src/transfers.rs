@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use levada_engine::Shipment;
 use levada_engine::proto::{Delivered, DropResource, command, outcome};
+use levada_engine::{EncodedCommand, Shipment};
 use levada_replica::Group;
 use levada_types::{PartitionId, ResourceId};
 
@@ -159,8 +159,14 @@ async fn send(router: &Router, destination: PartitionId, shipment: Shipment) -> 
     if shipment.through() == 0 {
         return SendResult::Arrived;
     }
-    let deliver = command::Kind::Deliver(shipment.into_command());
-    match router.write(destination, deliver).await {
+    let expansion = shipment
+        .destination_bytes()
+        .div_ceil(shipment.payload_bytes().max(1));
+    let deliver = EncodedCommand::from(command::Kind::Deliver(shipment.into_command()));
+    match router
+        .write(destination, deliver.expanded(expansion.max(1)))
+        .await
+    {
         Ok((outcome, _)) => match outcome.kind {
             Some(outcome::Kind::Misconfigured(m)) => {
                 configure_queue(router, destination, ResourceId(m.queue)).await

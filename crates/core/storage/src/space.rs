@@ -9,6 +9,9 @@ use std::path::Path;
 /// Below this much free space, compaction becomes more aggressive, at the cost of extra disk writes.
 pub const LOW_SPACE_BYTES: u64 = 1 << 30;
 
+/// The assumed size of a file system that reports none.
+const UNKNOWN_SIZE_BYTES: u64 = 1 << 50;
+
 /// Free and total bytes of a file system.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Space {
@@ -22,10 +25,25 @@ impl Space {
     /// Queries the file system that contains `path`.
     pub fn for_path(path: &Path) -> io::Result<Self> {
         let stat = rustix::fs::statvfs(path)?;
-        Ok(Self {
-            free_bytes: stat.f_bavail.saturating_mul(stat.f_frsize),
-            total_bytes: stat.f_blocks.saturating_mul(stat.f_frsize),
-        })
+        Ok(Self::from_blocks(
+            stat.f_bavail,
+            stat.f_blocks,
+            stat.f_frsize,
+        ))
+    }
+
+    /// A file system without a size, such as a tmpfs without a limit or some FUSE mounts, is not full.
+    const fn from_blocks(free: u64, total: u64, block_bytes: u64) -> Self {
+        match total.saturating_mul(block_bytes) {
+            0 => Self {
+                free_bytes: UNKNOWN_SIZE_BYTES,
+                total_bytes: UNKNOWN_SIZE_BYTES,
+            },
+            total_bytes => Self {
+                free_bytes: free.saturating_mul(block_bytes),
+                total_bytes,
+            },
+        }
     }
 }
 
@@ -105,6 +123,13 @@ impl SpaceWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_file_system_without_a_size_is_not_full() {
+        let accepts =
+            |total| SpaceWatch::new(1).accepts_writes(Space::from_blocks(0, total, 4_096));
+        assert_eq!([0, 1].map(accepts), [true, false]);
+    }
 
     #[test]
     fn free_space_query_succeeds_only_for_existing_paths() {

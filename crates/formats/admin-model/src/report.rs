@@ -43,6 +43,33 @@ pub struct MemberReport {
     pub health: Option<Health>,
 }
 
+/// How full a member is, and what uses its memory.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Capacity {
+    /// `normal`, `warning`, `limited`, `full` or `exhausted`.
+    pub memory_level: String,
+    /// Like `memory_level`.
+    pub disk_level: String,
+    pub limit_bytes: u64,
+    pub resident_bytes: u64,
+    pub state_bytes: u64,
+    pub state_limit_bytes: u64,
+    /// The accounts whose writes are rejected at the level `limited`.
+    pub heaviest_accounts: Vec<String>,
+    /// By kind of state, cache and work, the largest first.
+    pub uses: Vec<MemoryUse>,
+    pub accounts: Vec<MemoryUse>,
+    pub resources: Vec<MemoryUse>,
+}
+
+/// The memory of one kind of use, account or resource.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct MemoryUse {
+    pub name: String,
+    pub bytes: u64,
+}
+
 /// The state of a member that responded. `version` is required, which distinguishes it from an error.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Health {
@@ -64,6 +91,9 @@ pub struct Health {
     /// By account: the age of the oldest request of a route that waits for memory.
     #[serde(default)]
     pub memory_wait_ms: BTreeMap<String, u64>,
+    /// Absent for a node of version 0.4.0.
+    #[serde(default)]
+    pub capacity: Option<Capacity>,
     /// The background tasks that panicked in the last ten minutes.
     #[serde(default)]
     pub failed_tasks: Vec<String>,

@@ -56,6 +56,12 @@ pub const MOVE_TASK_RATE_MAX: u32 = 500;
 pub const ACCOUNT_QUEUES_MAX: usize = 100_000;
 /// The default `metadata_bytes` quota of an account: enough for AWS's limit of 100,000 topics.
 pub const METADATA_BYTES_DEFAULT: u64 = 384 * 1_024 * 1_024;
+
+/// The usage up to which deliveries and administration continue in an account that has reached a quota of bytes: twice
+/// the quota, and at least 1 MiB more than it.
+pub fn overdraft_limit(quota: u64) -> u64 {
+    quota.saturating_add(quota.max(1 << 20))
+}
 /// Characters in a tag's key.
 pub const TAG_KEY_LEN_MAX: usize = 128;
 /// Characters in a tag's value.

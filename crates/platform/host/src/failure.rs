@@ -145,6 +145,20 @@ impl Failure {
                     ..AwsError::service_unavailable()
                 }
             }
+            RouteError::MemoryFull { only_heaviest } => {
+                let whose = if only_heaviest {
+                    "This account uses the most, so its writes"
+                } else {
+                    "Writes"
+                };
+                let message = format!(
+                    "The server's memory is nearly full. {whose} are rejected until memory is freed; consume or delete data. Operators can run `levada doctor` for details."
+                );
+                AwsError {
+                    message: message.into(),
+                    ..AwsError::service_unavailable()
+                }
+            }
             RouteError::TierUnreadable(cause) => AwsError {
                 message: format!("Tiered storage error: {cause}").into(),
                 ..AwsError::internal_failure()

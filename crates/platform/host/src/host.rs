@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
 use levada_broker::Broker;
+use levada_capacity::{Cache, MemoryPool};
 use levada_identity::{AuthMode, Identity};
 use levada_outbound::Transports;
 use levada_wire::{Api, ApiRoute, AwsError, Encoded};
@@ -18,7 +19,7 @@ use crate::discovery::Discovery;
 use crate::encryption::Encryption;
 use crate::expressions::Expressions;
 use crate::failure::Failure;
-use crate::limits::{BODIES_BYTES_MAX, CONNECTION_RESPONSES_BYTES_MAX, RESPONSES_BYTES_MAX};
+use crate::limits::ROUTE_WRITE_BYTES_MAX;
 use crate::options::Options;
 use crate::ports::Ports;
 use crate::quotas::Quotas;
@@ -26,29 +27,25 @@ use crate::random;
 use crate::remote::Links;
 use crate::service::{Context, Pending, Response, Service};
 use crate::trace::Tracer;
-use crate::web::memory::{Memory, RequestBudget, memory};
+use crate::web::memory::ConnectionLimit;
 
 /// State that the gateway and the services share, and that exists before the node has joined its cluster.
 #[derive(Clone, Debug)]
 pub struct Process {
-    /// The memory budget for request bodies.
-    pub bodies: Memory,
-    /// The memory budget for responses.
-    pub responses: Memory,
+    /// The node's memory.
+    pub memory: MemoryPool,
     draining: watch::Sender<bool>,
 }
 
-impl Default for Process {
-    fn default() -> Self {
+impl Process {
+    /// Creates the state of a process that is not shutting down.
+    pub fn new(memory: MemoryPool) -> Self {
         Self {
-            bodies: memory(BODIES_BYTES_MAX),
-            responses: memory(RESPONSES_BYTES_MAX),
+            memory,
             draining: watch::Sender::new(false),
         }
     }
-}
 
-impl Process {
     /// Ends long polls and streaming responses, and prevents later ones from waiting.
     pub fn start_draining(&self) {
         self.draining.send_replace(true);
@@ -109,7 +106,7 @@ pub struct Host {
     pub discovery: Discovery,
     /// The history of traced messages.
     pub tracer: Tracer,
-    /// Memory budgets and the shutdown signal.
+    /// The memory pool and the shutdown signal.
     pub process: Process,
     /// The audit log, if one is configured.
     pub auditor: OnceLock<Arc<dyn Auditor>>,
@@ -143,11 +140,15 @@ impl Host {
             tracer: Tracer::new(&broker, options.trace_rate),
             discovery: Discovery::new(outbound.client.clone(), &options),
             options,
-            access: Access::new(broker.clock(), condition_keys),
+            access: Access::new(
+                broker.clock(),
+                condition_keys,
+                broker.memory().allowance(Cache::Policies),
+            ),
             quotas: Quotas::new(&broker),
             deliveries: Status::new(&broker),
-            memory: RouteMemory::default(),
-            writes: WriteWindow::default(),
+            memory: RouteMemory::new(broker.memory()),
+            writes: WriteWindow::new(ROUTE_WRITE_BYTES_MAX),
             links: Links::default(),
             expressions: Expressions::new(),
             ports,
@@ -242,21 +243,15 @@ impl Host {
         let (head, body) = request.into_parts();
         let mut route = ApiRoute::from_head(&apis, &head);
         let request = route.read(&apis, &head, &body)?;
-        let (request_id, budget) = (
-            random::uuid().text(),
-            memory(CONNECTION_RESPONSES_BYTES_MAX),
-        );
+        let (request_id, budget) = (random::uuid().text(), ConnectionLimit::for_responses());
         let cx = Context {
             host: self,
             caller,
             protocol: route.protocol,
             request_id: request_id.as_str(),
-            budget: RequestBudget::new(
-                &budget,
-                &self.process.responses,
-                CONNECTION_RESPONSES_BYTES_MAX,
-                false,
-            ),
+            budget: budget
+                .budget(&self.process.memory, false)
+                .for_account(Some(caller.account)),
         };
         let service = self.service_of(route.api)?;
         match self.dispatch(service, cx, request)?.await? {

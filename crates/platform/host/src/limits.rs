@@ -2,39 +2,25 @@
 
 use std::time::Duration;
 
-/// Request and response bodies above this size count against the memory budgets. Nearly all are smaller, and the
+/// Request and response bodies above this size count against the memory pool. Nearly all are smaller, and the
 /// connection limit bounds their memory.
-pub const SMALL_BYTES_MAX: usize = 64 * 1024;
+pub const SMALL_BYTES_MAX: usize = 16 * 1024;
 
 /// The same threshold for HTTP/2, where one connection has many concurrent requests.
 pub const H2_SMALL_BYTES_MAX: usize = 4 * 1024;
 
-/// Bytes of request bodies that the process holds at one time. Beyond this, callers are throttled.
-pub const BODIES_BYTES_MAX: usize = 256 * 1024 * 1024;
-
 /// Bytes of request bodies for one connection: a dozen concurrent 5 MiB batches from an HTTP/2 client, or the largest
 /// deployment package.
 pub const CONNECTION_BODIES_BYTES_MAX: usize = 67 * 1024 * 1024;
-
-/// Estimated bytes of decompressed and decoded requests, and of the items that they read, that the process holds at one
-/// time. Further requests wait up to [`MEMORY_WAIT_MAX`] and are then throttled.
-pub const WORKING_BYTES_MAX: usize = 384 * 1024 * 1024;
-
-/// Bytes of responses that may wait for space within [`RESPONSES_BYTES_MAX`]. Their records are already in memory, so
-/// further callers are throttled immediately.
-pub const WAITING_BYTES_MAX: usize = 256 * 1024 * 1024;
-
-/// Concurrent GetRecords reads. Each loads up to 10 MiB before the size of its response is known.
-pub const SHARD_READS_MAX: usize = 24;
-
-/// Bytes of responses that clients have not read yet. Beyond this, responses wait.
-pub const RESPONSES_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// Bytes of unread responses for one connection: two of the largest size.
 pub const CONNECTION_RESPONSES_BYTES_MAX: usize = 32 * 1024 * 1024;
 
 /// How long a request waits for memory before the caller is throttled.
 pub const MEMORY_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// How long the declared length of a body stays reserved. A slower client is charged only for what has arrived.
+pub const BODY_RESERVATION_MAX: Duration = Duration::from_secs(1);
 
 /// Bytes of a response that are passed to an HTTP/2 connection at a time: one frame. The connection buffers them until
 /// the client reads them, even after the request has ended.
@@ -61,15 +47,6 @@ pub const PUBLISH_ATTEMPTS_MAX: usize = 16;
 
 /// How long the body of a rejected streaming request is still read.
 pub const LINGER_MAX: Duration = Duration::from_secs(2);
-
-/// Estimated bytes of source records that routes hold on a node. One account gets about half.
-pub const ROUTE_INPUT_BYTES_MAX: usize = 512 * 1024 * 1024;
-
-/// The limit for the responses of enrichments that routes hold.
-pub const ROUTE_RESPONSE_BYTES_MAX: usize = 128 * 1024 * 1024;
-
-/// The limit for the output of templates and transformations that routes hold.
-pub const ROUTE_OUTPUT_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// Bytes that a node's routes write to the cluster at one time. One account gets about half.
 pub const ROUTE_WRITE_BYTES_MAX: usize = 4 * 1024 * 1024;

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::cluster_mode::Mode;
 use crate::error::{IdentityError, Kind};
 use crate::lease::{self, Lease};
-use crate::limits::{CACHED_PRINCIPALS_BYTES_MAX, CACHED_PRINCIPALS_MAX, CHANGE_ATTEMPTS_MAX};
+use crate::limits::{CACHED_PRINCIPALS_MAX, CHANGE_ATTEMPTS_MAX};
 use crate::mode::{AuthMode, ModeSetting};
 use crate::principal::{Actor, Principal};
 use crate::resolved_roles::ResolvedRole;
@@ -76,9 +76,9 @@ pub(crate) struct Cache {
 
 impl Cache {
     /// Counts a new entry, and empties the caches first if they are full.
-    fn reserve(&mut self, bytes: usize) {
+    fn reserve(&mut self, bytes: usize, memory: &levada_capacity::MemoryPool) {
         if self.principals.len() + self.roles.len() >= CACHED_PRINCIPALS_MAX
-            || self.principal_bytes >= CACHED_PRINCIPALS_BYTES_MAX
+            || self.principal_bytes >= memory.allowance(levada_capacity::Cache::Principals)
         {
             self.principals.clear();
             self.roles.clear();
@@ -191,7 +191,7 @@ impl Identity {
         });
         let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
         if cache.version == version {
-            cache.reserve(found.memory_bytes());
+            cache.reserve(found.memory_bytes(), self.broker.memory());
             cache
                 .principals
                 .insert(access_key.to_owned(), found.clone());
@@ -212,7 +212,7 @@ impl Identity {
         let role = Arc::new(self.read_local(account, 0, |account| account.resolve_role(name)));
         let mut cache = self.cache.write().unwrap_or_else(PoisonError::into_inner);
         if cache.version == version {
-            cache.reserve(name.len() + role.memory_bytes());
+            cache.reserve(name.len() + role.memory_bytes(), self.broker.memory());
             cache.roles.insert(key, Arc::clone(&role));
         }
         role

@@ -29,8 +29,6 @@ pub(crate) const PAGE_MAX: usize = 1_000;
 pub(crate) const CHANGE_ATTEMPTS_MAX: usize = 16;
 /// The maximum number of cached principals. When it is reached, the cache is cleared.
 pub(crate) const CACHED_PRINCIPALS_MAX: usize = 65_536;
-/// The maximum estimated memory of their parsed policies. Each session of a role has its own copy.
-pub(crate) const CACHED_PRINCIPALS_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// Allowed pairs of action and resource that are cached for a principal.
 pub(crate) const CACHED_ALLOWS_MAX: usize = 1_024;
 /// Signing keys that are cached for a principal: one for each region and service that it calls on a day.

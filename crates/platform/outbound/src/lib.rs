@@ -7,7 +7,6 @@
 extern crate self as levada_outbound;
 
 mod client;
-mod fair_semaphore;
 mod guard;
 mod http_auth;
 pub mod in_doubt;
@@ -24,7 +23,6 @@ pub use self::client::{
     BadUrl, Call, CallError, CallResponse, Client, ClientSettings, ConnectError, Endpoint, Roots,
     TlsSettingsError, Transport, Version,
 };
-pub use self::fair_semaphore::{FairPermit, FairSemaphore};
 pub use self::guard::{Allowed, Guard, GuardSettings, NoAddress, Origin, ParseAllowedError};
 pub use self::lambda::{FUNCTION_NOT_FOUND, Invocation};
 pub use self::post::HttpPost;

@@ -6,10 +6,10 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use levada_capacity::{FairSemaphore, Permit as FairPermit};
 use levada_types::{AccountId, boxed};
 use thiserror::Error;
 
-use crate::fair_semaphore::{FairPermit, FairSemaphore};
 use crate::limits::{SOCKET_WAIT_MAX, SOCKETS_FAILING_MAX, SOCKETS_MAX, SOCKETS_PER_HOST_MAX};
 
 tokio::task_local! {

@@ -62,6 +62,20 @@ impl Client<'_> {
         )
         .at(self.info.local)
     }
+
+    /// Like [`Self::caller`], with the signature of `claim` if it has one.
+    fn claimed_caller(
+        &self,
+        gateway: &Gateway,
+        head: &Parts,
+        claim: &Result<Claim, AwsError>,
+    ) -> Result<Caller, AwsError> {
+        match claim.as_ref().ok().and_then(Claim::signature) {
+            Some(signature) => Ok(self.caller(gateway, head, Some(signature))),
+            None => sigv4::parse(&head.uri, &head.headers)
+                .map(|parsed| self.caller(gateway, head, parsed.as_ref())),
+        }
+    }
 }
 
 /// Handles a client's call.
@@ -79,19 +93,26 @@ pub(crate) async fn handle(
     let bytes_max = claim.as_ref().map_or(REJECTED_BODY_BYTES_MAX, |_| {
         call.route.api.body_limit(call.route.action_name())
     });
+    let caller = client.claimed_caller(gateway, &head, &claim);
+    let account = claim
+        .as_ref()
+        .ok()
+        .and_then(|claim| claim.account(caller.as_ref().ok()));
+    let budget = client.body_budget.for_account(account);
     let (body, _working_memory) =
-        match body::collect_call(&call.route, &head, body, client.body_budget, bytes_max).await {
+        match body::collect_call(&call.route, &head, body, budget, bytes_max).await {
             Ok(collected) => collected,
             Err(error) => {
                 let error = claim.err().unwrap_or_else(|| body_error(error, bytes_max));
                 return response::closing(call.fail(error.into()).await);
             }
         };
+    let _in_progress = gateway.turnstile.enter(account, body.bytes.len()).await;
     let request = call.route.read(&gateway.apis, &head, &body.bytes);
     if let (Ok(Claim::BeforeStartup), Err(error)) = (&claim, &request) {
         return call.fail(error.clone().into()).await;
     }
-    let caller = call.authenticate(client, &head, &body.bytes, claim);
+    let caller = call.authenticate(caller, &head, &body.bytes, claim);
     if let Err(error) = call.check_quotas(client, &caller, body.bytes.len()) {
         let response = call.fail(error.into()).await;
         return if client.connection.is_over_quota() {
@@ -123,7 +144,8 @@ async fn stream(
     claim: Result<Claim, AwsError>,
 ) -> HttpResponse {
     let request = call.route.read(&call.gateway.apis, head, &Bytes::new());
-    let caller = call.authenticate(client, head, &[], claim);
+    let caller = client.claimed_caller(call.gateway, head, &claim);
+    let caller = call.authenticate(caller, head, &[], claim);
     let admitted = match call.check_quotas(client, &caller, 0) {
         Ok(()) => call.admit(caller).await,
         Err(error) => Err(error),
@@ -214,18 +236,13 @@ impl<'a> Call<'a> {
     /// Starts the audit record and verifies the signature.
     fn authenticate(
         &mut self,
-        client: Client<'_>,
+        caller: Result<Caller, AwsError>,
         head: &Parts,
         body: &[u8],
         claim: Result<Claim, AwsError>,
     ) -> Result<Caller, AwsError> {
         let (gateway, api, action) = (self.gateway, self.route.api, self.route.action_name());
         let signature = claim.as_ref().ok().and_then(Claim::signature);
-        let caller = match signature {
-            Some(_) => Ok(client.caller(gateway, head, signature)),
-            None => sigv4::parse(&head.uri, &head.headers)
-                .map(|parsed| client.caller(gateway, head, parsed.as_ref())),
-        };
         self.audit = gateway.audit.as_ref().map(|audit| {
             Box::new(audit.start_record(
                 &self.route,
@@ -320,7 +337,7 @@ impl<'a> Call<'a> {
             caller,
             protocol: self.route.protocol,
             request_id: self.id.as_str(),
-            budget: self.budget,
+            budget: self.budget.for_account(Some(caller.account)),
         };
         Ok((host.service_of(self.route.api)?, cx))
     }
@@ -357,7 +374,10 @@ impl<'a> Call<'a> {
             Response::Reserved(encoded, share) => self.respond(encoded, share),
             Response::Encoded(encoded) => {
                 let is_read = READ_PREFIXES.iter().any(|verb| action.starts_with(verb));
-                let share = self.budget.admit(encoded.len(), is_read);
+                let share = self
+                    .budget
+                    .for_account(Some(caller.account))
+                    .admit(encoded.len(), is_read);
                 self.respond(encoded, share.map_err(|Full| AwsError::throttling())?)
             }
         })

@@ -138,6 +138,17 @@ impl Claim {
         }
     }
 
+    /// The account whose share of the node the request uses until it is authenticated.
+    pub(crate) fn account(
+        &self,
+        caller: Option<&levada_host::Caller>,
+    ) -> Option<levada_types::AccountId> {
+        match self {
+            Self::Named(named) => Some(named.principal.account),
+            Self::Unchecked | Self::BeforeStartup | Self::Reported(_) => Some(caller?.account),
+        }
+    }
+
     /// Whether an authentication failure is only reported instead of rejected.
     pub(crate) fn is_reported(&self) -> bool {
         match self {

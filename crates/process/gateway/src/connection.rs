@@ -13,12 +13,13 @@ use std::task::Waker;
 use tokio::task::AbortHandle;
 
 use crate::limits::{
-    CONNECTION_BODIES_BYTES_MAX, CONNECTION_RESPONSES_BYTES_MAX, FIRST_BYTE_SECS_MAX,
-    HEAD_READ_SECS_MAX, IDLE_SECS_MAX, WRITE_STALL_SECS_MAX, connections_per_address,
+    FIRST_BYTE_SECS_MAX, HEAD_READ_SECS_MAX, IDLE_SECS_MAX, WRITE_STALL_SECS_MAX,
+    connections_per_address,
 };
 use crate::slots::address_group;
+use levada_capacity::MemoryPool;
 use levada_host::quotas::ConnectionPermit;
-use levada_host::web::memory::{Memory, RequestBudget, memory};
+use levada_host::web::memory::{ConnectionLimit, RequestBudget};
 
 /// The `stalled_since` of a connection whose writes are not blocked.
 const NOT_STALLED: u32 = u32::MAX;
@@ -40,8 +41,8 @@ pub(crate) struct Connection {
     stalled_since: AtomicU32,
     /// No byte has arrived yet.
     is_silent: AtomicBool,
-    bodies: Memory,
-    responses: Memory,
+    bodies: ConnectionLimit,
+    responses: ConnectionLimit,
     /// Counts the connection against the account of its latest API call.
     pub(crate) quota_permit: Mutex<Option<ConnectionPermit>>,
     is_over_quota: AtomicBool,
@@ -83,8 +84,8 @@ impl Connection {
             is_h2: AtomicBool::new(false),
             stalled_since: AtomicU32::new(NOT_STALLED),
             is_silent: AtomicBool::new(true),
-            bodies: memory(CONNECTION_BODIES_BYTES_MAX),
-            responses: memory(CONNECTION_RESPONSES_BYTES_MAX),
+            bodies: ConnectionLimit::for_bodies(),
+            responses: ConnectionLimit::for_responses(),
             quota_permit: Mutex::new(None),
             tls_version: OnceLock::new(),
             is_over_quota: AtomicBool::new(false),
@@ -97,27 +98,22 @@ impl Connection {
         self.info
     }
 
-    /// The memory budget for a request body, which also counts against that of the process.
+    /// The memory budget for a request body, which also counts against the node's pool.
     pub(crate) const fn body_budget<'a>(
         &'a self,
-        process: &'a Memory,
+        pool: &'a MemoryPool,
         is_h2: bool,
     ) -> RequestBudget<'a> {
-        RequestBudget::new(&self.bodies, process, CONNECTION_BODIES_BYTES_MAX, is_h2)
+        self.bodies.budget(pool, is_h2)
     }
 
-    /// The memory budget for a response, which also counts against that of the process.
+    /// The memory budget for a response, which also counts against the node's pool.
     pub(crate) const fn response_budget<'a>(
         &'a self,
-        process: &'a Memory,
+        pool: &'a MemoryPool,
         is_h2: bool,
     ) -> RequestBudget<'a> {
-        RequestBudget::new(
-            &self.responses,
-            process,
-            CONNECTION_RESPONSES_BYTES_MAX,
-            is_h2,
-        )
+        self.responses.budget(pool, is_h2)
     }
 
     /// Records whether the latest API call exceeded the connection quota. If so, the connection is closed when idle.

@@ -93,8 +93,8 @@ async fn dispatch(
         connection,
         address: peer.ip(),
         info: connection.info(),
-        body_budget: connection.body_budget(&gateway.process.bodies, is_h2),
-        response_budget: connection.response_budget(&gateway.process.responses, is_h2),
+        body_budget: connection.body_budget(&gateway.process.memory, is_h2),
+        response_budget: connection.response_budget(&gateway.process.memory, is_h2),
     };
     if is_s3 {
         return Box::pin(api_call::s3::handle(gateway, client, head, body)).await;

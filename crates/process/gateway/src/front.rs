@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use levada_broker::RouteError;
+use levada_capacity::{MemoryPool, Turnstile};
 use levada_host::web::hostnames::url_host;
 use levada_host::{Host, Process};
 use levada_identity::Identity;
@@ -24,8 +25,9 @@ pub struct Gateway {
     pub(crate) apis: Vec<&'static Api>,
     /// Set when the node has joined its cluster.
     host: SetOnce<Arc<Host>>,
-    /// Memory budgets and the shutdown signal, to be shared with the [`Host`].
+    /// The memory pool and the shutdown signal, to be shared with the [`Host`].
     pub process: Process,
+    pub(crate) turnstile: Turnstile,
     /// Notified when a client requests the reset of a development node.
     pub reset_requested: tokio::sync::Notify,
     pub(crate) audit: Option<Arc<Audit>>,
@@ -55,6 +57,7 @@ impl Gateway {
         apis: Vec<&'static Api>,
         admin: Arc<dyn Admin>,
         metrics: Arc<RequestMetrics>,
+        memory: MemoryPool,
     ) -> (Self, Option<mpsc::Receiver<Bytes>>) {
         let (audit, records) = Audit::new(&options);
         let gateway = Self {
@@ -64,7 +67,8 @@ impl Gateway {
             options,
             apis,
             host: SetOnce::new(),
-            process: Process::default(),
+            process: Process::new(memory),
+            turnstile: Turnstile::new(std::thread::available_parallelism().map_or(1, usize::from)),
             reset_requested: tokio::sync::Notify::new(),
             operator_token: OnceLock::new(),
             admin,

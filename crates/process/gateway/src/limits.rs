@@ -5,9 +5,11 @@ use std::time::Duration;
 use levada_descriptors::Budget;
 pub use levada_host::limits::*;
 
-/// The maximum number of open connections. Further connections may only make health checks. An idle connection that has
-/// been used was measured at 25 KiB (hyper's buffers and space for a request), so all of them take 400 MiB.
+/// The maximum number of open connections. Further connections may only make health checks.
 pub const CONNECTIONS_MAX: usize = 16_384;
+
+/// The memory that a connection is charged: hyper's buffers, measured at 25 KiB, and a small request.
+pub(crate) const CONNECTION_BYTES: usize = 32 * 1024;
 
 /// The limit of client connections. It is below [`CONNECTIONS_MAX`] if the process may open too few files.
 pub fn connections_max() -> usize {

@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioTimer;
 use hyper_util::server::conn::auto;
+use levada_capacity::{FairSemaphore, Work};
 use levada_descriptors::{Budget, check_socket};
 use levada_types::boxed;
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -26,8 +27,8 @@ use crate::connection::{Connection, ConnectionInfo, Connections, Key};
 use crate::dispatch;
 use crate::front::Gateway;
 use crate::limits::{
-    ACCEPT_BACKLOG, ACCEPT_RETRY_DELAY, H2_HEAD_BYTES_MAX, H2_STREAMS_MAX, HANDSHAKE_MAX,
-    HANDSHAKES_MAX, HEAD_BYTES_MAX, HEALTH_CONNECTION_MAX, HEALTH_CONNECTIONS_MAX,
+    ACCEPT_BACKLOG, ACCEPT_RETRY_DELAY, CONNECTION_BYTES, H2_HEAD_BYTES_MAX, H2_STREAMS_MAX,
+    HANDSHAKE_MAX, HANDSHAKES_MAX, HEAD_BYTES_MAX, HEALTH_CONNECTION_MAX, HEALTH_CONNECTIONS_MAX,
     REJECTION_LOG_INTERVAL, SWEEP_INTERVAL, connections_max,
 };
 use crate::slots::{Slot, SlotPool};
@@ -204,9 +205,9 @@ async fn sweep(port: Arc<Port>) {
             warn!(
                 refused = rejected - logged,
                 open = port.connections.len(),
-                limit = connections_max(),
+                limit = port.connections_max(),
                 open_files_limit = Budget::current().limit,
-                "connections were refused: the total or per-address connection limit was reached, which depends on the limit on open files"
+                "connections were refused: the total or per-address connection limit was reached, which depends on the free memory and on the limit on open files"
             );
             (logged, logged_at) = (rejected, Some(Instant::now()));
         }
@@ -225,8 +226,18 @@ impl Port {
         })
     }
 
+    fn memory(&self) -> &FairSemaphore {
+        self.gateway.process.memory.work(Work::Connections)
+    }
+
+    fn connections_max(&self) -> usize {
+        connections_max().min(self.memory().capacity() / CONNECTION_BYTES)
+    }
+
     fn admit(self: &Arc<Self>, stream: TcpStream, peer: SocketAddr, tls: Option<&Arc<Tls>>) {
-        let has_capacity = self.connections.has_capacity(peer.ip(), connections_max());
+        let has_capacity = self
+            .connections
+            .has_capacity(peer.ip(), self.connections_max());
         let for_health = (!has_capacity).then(|| self.for_health.take_from_oldest(peer.ip()));
         let handshake = tls.map(|tls| {
             let handshake = self.handshakes.take(peer.ip());
@@ -254,7 +265,9 @@ impl Port {
             port: Arc::clone(self),
             key,
         };
+        let memory = self.memory().charge(None, CONNECTION_BYTES);
         let served = async move {
+            let _memory = memory;
             match handshake {
                 Some(Some((tls, handshake))) => {
                     if let Some(stream) = leave.tls_handshake(&tls, handshake, stream, peer).await {

@@ -7,6 +7,7 @@ mod deployment;
 mod document;
 mod dropped;
 mod member_health;
+mod memory;
 mod outbox;
 pub mod production;
 mod quotas;

@@ -19,7 +19,11 @@ pub fn serve_in_process(
     environment: Environment,
     transport: Arc<dyn Transport>,
 ) -> (Arc<Gateway>, LocalBoxFuture<'static, ServeError>) {
-    let (pages, gateway, audit_records) = create_gateway(&config, environment.master_keys.clone());
+    let (pages, gateway, audit_records) = create_gateway(
+        &config,
+        environment.master_keys.clone(),
+        environment.host.memory.clone(),
+    );
     let handle = Arc::clone(&gateway);
     let running = async move {
         let transports = match Transports::open(&config, Some(transport)).await {

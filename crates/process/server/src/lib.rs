@@ -26,6 +26,7 @@ mod hidden_buckets;
 mod in_process;
 mod lag;
 mod logs;
+mod memory;
 mod operations;
 mod options;
 mod pages;

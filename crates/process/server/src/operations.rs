@@ -214,6 +214,7 @@ fn health(report: &NodeReport) -> report::Health {
         workers_paused: report.workers_paused,
         signing_percent: report.signing_percent,
         memory_wait_ms: waits.map(|(id, ms)| (format!("{id:012}"), *ms)).collect(),
+        capacity: own.capacity.as_ref().map(crate::memory::report),
         failed_tasks: report.failed_tasks.clone(),
         clock_skewed: report.clock_skewed,
         disk_stalled: report.disk_stalled,

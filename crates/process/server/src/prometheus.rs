@@ -70,6 +70,7 @@ pub(crate) fn page(
         service.write_metrics(&mut page);
     }
     if let Some(node) = node {
+        crate::memory::write_metrics(&mut page, &node.stats);
         page.family(
             "levada_auth_mode",
             "gauge",

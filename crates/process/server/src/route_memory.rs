@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use levada_host::Host;
-use levada_host::delivery::RouteMemory;
+use levada_host::delivery::{RouteKind, RouteMemory};
 use levada_host::prometheus::Page;
 use levada_node::Node;
 
@@ -12,25 +12,25 @@ use levada_node::Node;
 pub(crate) fn write_metrics(page: &mut Page, memory: &RouteMemory) {
     let budgets = memory
         .budgets()
-        .map(|(name, budget)| (name, budget.usage()));
+        .map(|(name, budget)| (name, budget.usage(), budget.capacity()));
     let name = "levada_route_memory_bytes";
     let help = "Estimated memory that routes hold on this node, in bytes";
     page.family(name, "gauge", help);
-    for (budget, usage) in &budgets {
-        for (kind, bytes) in usage.held {
+    for (budget, usage, _) in &budgets {
+        for kind in RouteKind::ALL {
+            let bytes = usage.held_by_tag.get(kind as usize).unwrap_or(&0);
             page.line(name, &[("budget", budget), ("kind", &kind.name())], bytes);
         }
     }
     let name = "levada_route_memory_limit_bytes";
-    page.family(name, "gauge", "Size of a memory budget of routes, in bytes");
-    for (budget, usage) in &budgets {
-        page.line(name, &[("budget", budget)], usage.capacity);
+    page.family(name, "gauge", "Memory that routes may hold now, in bytes");
+    for (budget, _, capacity) in &budgets {
+        page.line(name, &[("budget", budget)], capacity);
     }
     let name = "levada_route_memory_waiting_requests";
     page.family(name, "gauge", "Requests of routes that wait for memory");
-    for (budget, usage) in &budgets {
-        let requests: usize = usage.waiting.iter().map(|(_, count)| count).sum();
-        page.line(name, &[("budget", budget)], requests);
+    for (budget, usage, _) in &budgets {
+        page.line(name, &[("budget", budget)], usage.waiting);
     }
 }
 
@@ -47,7 +47,7 @@ pub(crate) fn add_to_reports(node: &Node, host: &Arc<Host>) {
 fn wait_ms(memory: &RouteMemory) -> BTreeMap<u64, u64> {
     let mut waits = BTreeMap::new();
     for (_, budget) in memory.budgets() {
-        for (account, wait) in budget.longest_waits() {
+        for (account, wait) in budget.usage().longest_waits {
             let longest: &mut u64 = waits.entry(account.number()).or_default();
             *longest = (*longest).max(wait.as_millis() as u64);
         }

@@ -149,7 +149,8 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     let mut signals = Signals::new()?;
     process::raise_file_limit();
     let _directory = DevDirectory::prepare(&config).map_err(ServeError::Startup)?;
-    let (pages, gateway, audit_records) = create_gateway(&config, master_keys.clone());
+    let memory = crate::memory::create_pool(config.memory_limit).map_err(ServeError::Startup)?;
+    let (pages, gateway, audit_records) = create_gateway(&config, master_keys.clone(), memory);
     let certificate = certificate(&config)?;
     let peer_tls = match &config.peers {
         Some(peers) => TlsTransport::load(peers, &config.data_dir)?,
@@ -170,7 +171,8 @@ pub async fn serve(config: Config, master_keys: Option<MasterKeys>) -> Result<En
     let http = listening.local_address();
     info!(%http, peers, data_dir = %config.data_dir.display(), "started");
     let following = tls::follow(certificate)?;
-    let environment = environment(&config, peer_tls.clone(), master_keys, tier, pages.clone());
+    let mut environment = environment(&config, peer_tls.clone(), master_keys, tier, pages.clone());
+    environment.host.memory = gateway.process.memory.clone();
     let mut running = Box::pin(run(
         &pages,
         &gateway,
@@ -245,6 +247,7 @@ async fn restart_unless_stopped(
 pub(crate) fn create_gateway(
     config: &Config,
     master_keys: Option<MasterKeys>,
+    memory: levada_capacity::MemoryPool,
 ) -> (Arc<Pages>, Arc<Gateway>, Option<mpsc::Receiver<Bytes>>) {
     let requests = Arc::new(RequestMetrics::new(&services::apis()));
     let pages = Arc::new(Pages::new(
@@ -258,6 +261,7 @@ pub(crate) fn create_gateway(
         services::apis(),
         pages.clone(),
         requests,
+        memory,
     );
     let gateway = Arc::new(gateway);
     if config.console.enabled {

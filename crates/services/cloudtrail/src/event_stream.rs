@@ -65,7 +65,10 @@ async fn put_events(host: &Host, name: &str, batch: &mut Vec<Bytes>) -> Result<(
         partition_key: "event".to_owned(),
         data: data.clone(),
     };
-    let broker = host.broker();
+    // Administration is rejected while its audit records cannot be stored.
+    let broker = host
+        .broker()
+        .with_quota_mode(levada_broker::QuotaMode::Exempt);
     let put = broker
         .streams()
         .put_records(&stream, batch.iter().map(record).collect())

@@ -3,12 +3,15 @@
 //! Counters and sampled metrics have implicit zeros: while the resource exists, a minute without a point reads as 0. Sizes,
 //! durations and other gauges, such as Lambda's `IteratorAge`, have only the points that were recorded.
 
+use std::cmp::Ordering;
+
 use levada_broker::Broker;
 use levada_host::ports::Metric;
 use levada_types::{AccountId, Region};
 use serde::Deserialize;
 
 use crate::series::Series;
+use crate::store::rpc::List;
 
 /// The metrics of one kind of resource.
 pub(crate) struct Namespace {
@@ -196,24 +199,63 @@ pub(crate) fn zeros_since_ms(broker: &Broker, series: &Series) -> Option<u64> {
     (namespace.created_ms)(broker, account, &region, resource)
 }
 
-/// The sampled series of every queue and stream, which are listed even without stored points.
-pub(crate) fn sampled_series(broker: &Broker, account: &str, region: &str) -> Vec<Series> {
-    let (Ok(account), Ok(region)) = (account.parse(), region.parse()) else {
+/// The first sampled series that a request selects. Every queue and stream has them, even without stored points.
+pub(crate) fn sampled_series(broker: &Broker, list: &List) -> Vec<Series> {
+    let (Ok(account), Ok(region)) = (list.account.parse(), list.region.parse()) else {
         return Vec::new();
     };
-    let mut series = Vec::new();
-    let mut add = |namespace: Namespace, resource: &str| {
-        for name in namespace.sampled {
-            series.push(namespace.series(account, &region, resource, name));
+    let (position, mut found) = (list.position(), Vec::new());
+    let only = list
+        .dimensions
+        .iter()
+        .find_map(|filter| filter.value.as_ref());
+    // The namespaces and their metrics are in the order of the listing.
+    for namespace in [KINESIS, SQS] {
+        for name in namespace
+            .sampled
+            .iter()
+            .filter(|name| list.accepts_name(namespace.name, name))
+        {
+            let after = match position
+                .as_ref()
+                .map(|at| (at, (&*at.namespace, &*at.name).cmp(&(namespace.name, name))))
+            {
+                Some((_, Ordering::Greater)) => continue,
+                Some((at, Ordering::Equal)) => match at.dimensions.first() {
+                    Some((dimension, _)) if **dimension > *namespace.dimension => continue,
+                    Some((dimension, resource)) if dimension == namespace.dimension => {
+                        Some(resource.as_str())
+                    }
+                    _ => None,
+                },
+                _ => None,
+            };
+            let max = list.limit() - found.len();
+            let resources: Vec<String> = match only {
+                _ if max == 0 => return found,
+                Some(resource) => Vec::from_iter(
+                    (namespace.created_ms)(broker, account, &region, resource)
+                        .map(|_| resource.clone()),
+                ),
+                None if namespace.name == SQS.name => {
+                    let queues = broker.queues().list(account, &region, "", after, max);
+                    queues.iter().map(|queue| queue.name.to_string()).collect()
+                }
+                None => {
+                    let streams = broker.streams().list(account, &region, after, max);
+                    streams
+                        .iter()
+                        .map(|stream| stream.row.name.clone())
+                        .collect()
+                }
+            };
+            let series = resources
+                .iter()
+                .map(|resource| namespace.series(account, &region, resource, name));
+            found.extend(series.filter(|series| list.accepts(series, position.as_ref())));
         }
-    };
-    for queue in broker.queues().list(account, &region, "", None, usize::MAX) {
-        add(SQS, queue.name.as_str());
     }
-    for stream in broker.streams().list(account, &region, None, usize::MAX) {
-        add(KINESIS, &stream.row.name);
-    }
-    series
+    found
 }
 
 #[cfg(test)]

@@ -190,7 +190,7 @@ impl<S: ConfigSource<Config = ChangeFeed>> ShardHandler<S> for Destination {
         let bytes: usize = pending.iter().map(|each| each.record.payload.len()).sum();
         let output = &self.host.memory.output;
         let _memory = output
-            .acquire(batch.permit.owner(), MEMORY_EXPANSION_FACTOR * bytes)
+            .acquire(batch.permit.holder(), MEMORY_EXPANSION_FACTOR * bytes)
             .await;
         let (route, keys): (_, Vec<_>) = (
             self.route(),

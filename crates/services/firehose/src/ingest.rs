@@ -41,7 +41,7 @@ pub(crate) async fn create_buffer(
     };
     // The result is ignored, because an earlier attempt may have created the buffer.
     let _ = broker
-        .with_quota_mode(QuotaMode::Reserve)
+        .with_quota_mode(QuotaMode::Exempt)
         .streams()
         .create(row, 1)
         .await?;

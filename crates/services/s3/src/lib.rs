@@ -19,7 +19,6 @@ mod storage;
 mod target;
 mod topology;
 mod trace;
-mod transfer_slots;
 mod webhook;
 mod workers;
 

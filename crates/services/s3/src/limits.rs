@@ -31,14 +31,8 @@ pub(crate) const BUFFERED_BYTES_MAX: usize = 8 * 1024 * 1024;
 pub(crate) const INDEX_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// A higher index limit for deletions with notifications, so that a full partition can be emptied.
 pub(crate) const INDEX_BYTES_MAX_FOR_DELETES: u64 = INDEX_BYTES_MAX + 64 * 1024 * 1024;
-/// Concurrent large uploads and downloads on one node. Each holds about three chunks.
-pub(crate) const TRANSFERS_MAX: usize = 128;
-/// Concurrent large transfers of one account on one node.
-pub(crate) const ACCOUNT_TRANSFERS_MAX: usize = TRANSFERS_MAX / 2;
-/// Transfers that each account can start even while other accounts use all shared slots.
-pub(crate) const RESERVED_TRANSFERS: usize = 2;
-/// Transfers on one node beyond the reserved ones. The remaining slots cover the reserved transfers of 16 accounts.
-pub(crate) const SHARED_TRANSFERS_MAX: usize = 96;
+/// The memory of a large upload or download, which holds about three chunks.
+pub(crate) const TRANSFER_BYTES: usize = 3 * levada_broker::BLOB_CHUNK_BYTES_MAX;
 /// The time in which a client must send or receive one chunk: about 70 kbit/s.
 pub(crate) const CHUNK_TIMEOUT: Duration = Duration::from_secs(120);
 /// The data of an upload is deleted if no chunk was added for this long.

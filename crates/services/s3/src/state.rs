@@ -12,7 +12,6 @@ use tokio::sync::Notify;
 
 use crate::storage::bucket::Bucket;
 use crate::storage::capacity::Capacity;
-use crate::transfer_slots::TransferSlots;
 
 /// An S3-compatible store outside Levada.
 pub trait ExternalStore: Send + Sync {
@@ -28,7 +27,6 @@ pub trait ExternalStore: Send + Sync {
 pub struct S3 {
     pub(crate) external: Option<Box<dyn ExternalStore>>,
     pub(crate) capacity: Capacity,
-    pub(crate) transfers: TransferSlots,
     pub(crate) wakeups: Arc<Wakeups>,
     pub(crate) notifications: Arc<NotificationCounts>,
 }
@@ -39,7 +37,6 @@ impl S3 {
         Self {
             external,
             capacity: Capacity::new(bytes_max),
-            transfers: TransferSlots::new(),
             wakeups: Arc::default(),
             notifications: Arc::default(),
         }

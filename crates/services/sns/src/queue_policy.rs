@@ -97,7 +97,7 @@ mod tests {
     const NOW_MS: u64 = 1_767_225_600_000;
 
     fn access() -> Access {
-        Access::new(Clock::new(|| Timestamp::from_millis(NOW_MS)), [].into())
+        Access::new(Clock::new(|| Timestamp::from_millis(NOW_MS)), [].into(), 0)
     }
 
     fn topic(account: &str) -> Topic {

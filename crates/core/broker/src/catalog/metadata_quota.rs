@@ -1,22 +1,18 @@
-//! Enforces the `metadata_bytes` quota (ADR 64). Every change that the broker makes to the catalog passes through here.
+//! Enforces the `metadata_bytes` quota (ADR 64) and the memory limit. Every change that the broker makes to the catalog passes through here.
 
+use levada_capacity::Demand;
 use levada_engine::IAM_KIND_PREFIX;
 use levada_engine::proto::{catalog, catalog_outcome};
 use levada_router::{CatalogResult, RouteError};
-use levada_types::limits::METADATA_BYTES_DEFAULT;
-use levada_types::{AccountId, boxed};
+use levada_types::limits::{METADATA_BYTES_DEFAULT, overdraft_limit};
+use levada_types::{AccountId, PartitionId, boxed};
 
 use crate::broker::Broker;
-use crate::state::metadata_quota::ledger::{QuotaCharge, Reserve};
 use crate::state::metadata_quota::{ConfiguredQuota, QuotaMode, State};
 
-/// When the metadata of all accounts reaches this size, the built-in quota drops to [`REDUCED_QUOTA_BYTES`]. An
-/// account's usage beyond the default quota is not counted in the total.
-const ALL_ACCOUNTS_BYTES_MAX: u64 = 2 * METADATA_BYTES_DEFAULT;
-const REDUCED_QUOTA_BYTES: u64 = 16 * 1024 * 1024;
-/// An update that adds at most this many bytes may exceed the quota, because disabling or stopping a resource can
-/// enlarge its row. The excess is taken from the account's reserve for small updates.
-const SMALL_UPDATE_BYTES_MAX: i64 = 4 * 1024;
+/// An update that adds at most this many bytes may use the overdraft, because disabling or stopping a resource can
+/// enlarge its row.
+const SMALL_UPDATE_BYTES_MAX: u64 = 4 * 1024;
 
 /// An account's metadata usage.
 #[derive(Clone, Copy, Debug)]
@@ -27,17 +23,21 @@ pub struct MetadataStatus {
     pub rejected: u64,
 }
 
-/// The quota that is reserved for a change in flight.
-struct Reservation<'a> {
-    state: &'a State,
-    charge: QuotaCharge,
-    /// Whether the catalog applied the change; `None` while that is unknown.
-    is_applied: Option<bool>,
+/// What a change adds to an account's metadata.
+#[derive(Clone, Copy)]
+struct Charge {
+    account: AccountId,
+    bytes: u64,
+    /// Whether an administrator may need the change in a full account.
+    is_essential: bool,
 }
+
+/// The quota that is reserved for a change in flight.
+struct Reservation<'a>(&'a State, Charge);
 
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
-        self.state.ledger().settle(self.charge, self.is_applied);
+        self.0.ledger().release(self.1.account, self.1.bytes);
     }
 }
 
@@ -55,18 +55,6 @@ impl Broker {
     /// first call has an effect.
     pub fn set_metadata_quotas(&self, configured: ConfiguredQuota) {
         let _ = self.state.metadata.configured.set(configured);
-    }
-
-    /// The quota of accounts for which the operator has set none.
-    pub fn built_in_metadata_quota(&self) -> u64 {
-        match self
-            .router
-            .catalog()
-            .read(|catalog| catalog.usage().bytes_within_default_quota())
-        {
-            ..ALL_ACCOUNTS_BYTES_MAX => METADATA_BYTES_DEFAULT,
-            _ => REDUCED_QUOTA_BYTES,
-        }
     }
 
     /// The accounts that have metadata.
@@ -90,28 +78,25 @@ impl Broker {
             .read(|catalog| catalog.usage().account_bytes(account))
     }
 
-    /// Changes the catalog, unless that would exceed the account's quota.
+    /// Changes the catalog, unless that would exceed the account's quota or a node's memory.
     #[boxed]
     pub(crate) async fn change_catalog(
         &self,
         command: catalog::Kind,
     ) -> CatalogResult<catalog_outcome::Kind> {
-        let mut reservation = match self.reserve_metadata(&command) {
-            Ok(reservation) => reservation,
-            Err(_) => {
+        let _reservation = match self.reserve_metadata(&command) {
+            Err(RouteError::MetadataQuota(_)) => {
                 // Another node may have just freed quota by deleting resources, so check again with a current catalog.
                 self.catch_up_catalog().await?;
-                self.reserve_metadata(&command).map_err(|account| {
-                    self.state.metadata.ledger().count_rejection(account);
-                    RouteError::MetadataQuota(account)
-                })?
+                self.reserve_metadata(&command).inspect_err(|error| {
+                    if let RouteError::MetadataQuota(account) = error {
+                        self.state.metadata.ledger().count_rejection(*account);
+                    }
+                })
             }
-        };
-        let result = self.router.change_catalog(command).await?;
-        if let Some(reservation) = &mut reservation {
-            reservation.is_applied = Some(result.is_ok());
-        }
-        Ok(result)
+            reserved => reserved,
+        }?;
+        self.router.change_catalog(command).await
     }
 
     /// Like [`Self::change_catalog`], for a change without a result.
@@ -119,35 +104,52 @@ impl Broker {
         Ok(self.change_catalog(command).await?.map(drop))
     }
 
-    /// Reserves quota for a command. The error is the account whose quota the command would exceed.
     fn reserve_metadata(
         &self,
         command: &catalog::Kind,
-    ) -> Result<Option<Reservation<'_>>, AccountId> {
-        let Some(charge) = self.quota_charge_for(command) else {
+    ) -> Result<Option<Reservation<'_>>, RouteError> {
+        let Some(
+            charge @ Charge {
+                account,
+                bytes,
+                is_essential,
+            },
+        ) = self.charge_for(command)
+        else {
             return Ok(None);
         };
+        let demand = if is_essential {
+            Demand::Essential
+        } else {
+            Demand::New(Some(account))
+        };
+        self.router.check_memory(PartitionId::CATALOG, demand)?;
         let state = &self.state.metadata;
         let configured = state
             .configured
             .get()
-            .and_then(|configured| configured(charge.account));
-        let quota = configured.unwrap_or_else(|| self.built_in_metadata_quota());
+            .and_then(|configured| configured(account));
+        let quota = configured.unwrap_or(METADATA_BYTES_DEFAULT);
+        let limit = if is_essential {
+            overdraft_limit(quota)
+        } else {
+            quota
+        };
         // Usage is read under the ledger's lock. Otherwise a change that completes meanwhile could be counted neither
         // as in flight nor as usage.
         let mut ledger = state.ledger();
-        let charge = ledger
-            .try_reserve(charge, self.metadata_bytes(charge.account), quota)
-            .ok_or(charge.account)?;
-        Ok(Some(Reservation {
-            state,
-            charge,
-            is_applied: None,
-        }))
+        if !ledger.try_reserve(
+            account,
+            bytes,
+            limit.saturating_sub(self.metadata_bytes(account)),
+        ) {
+            return Err(RouteError::MetadataQuota(account));
+        }
+        Ok(Some(Reservation(state, charge)))
     }
 
-    /// The quota that a command would consume, or `None` if the command is exempt.
-    fn quota_charge_for(&self, command: &catalog::Kind) -> Option<QuotaCharge> {
+    /// What a command would add, or `None` if it adds nothing or is exempt.
+    fn charge_for(&self, command: &catalog::Kind) -> Option<Charge> {
         let is_iam = match command {
             _ if self.quota_mode == QuotaMode::Exempt => return None,
             // A command that writes a cluster-wide value is exempt as a whole, including the row of a user whose access
@@ -167,17 +169,13 @@ impl Broker {
             .router
             .catalog()
             .read(|catalog| catalog.growth(command));
-        let is_small_update = !growth.creates && growth.bytes <= SMALL_UPDATE_BYTES_MAX;
-        let reserve = match (is_iam, growth.creates) {
-            (true, true) => Some(Reserve::NewIdentities),
-            (true, false) => Some(Reserve::IdentityUpdates),
-            _ if self.quota_mode == QuotaMode::Reserve => Some(Reserve::Workers),
-            _ => is_small_update.then_some(Reserve::SmallUpdates),
-        };
-        Some(QuotaCharge {
+        let bytes = u64::try_from(growth.bytes)
+            .ok()
+            .filter(|bytes| *bytes > 0)?;
+        Some(Charge {
             account: growth.owner?,
-            bytes: growth.bytes,
-            reserve,
+            bytes,
+            is_essential: is_iam || (!growth.creates && bytes <= SMALL_UPDATE_BYTES_MAX),
         })
     }
 }

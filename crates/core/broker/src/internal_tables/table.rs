@@ -229,9 +229,7 @@ impl<'a> InternalTable<'a> {
     pub async fn write(&self, writes: Vec<InternalWrite<'a>>) -> Result<PutResult, RouteError> {
         let (broker, table) = (self.broker, &self.table);
         let values = writes.iter().filter_map(|write| write.value.as_ref());
-        if values.map(Bytes::len).sum::<usize>() > SMALL_WRITE_BYTES_MAX {
-            broker.router.check_capacity(table.partition())?;
-        }
+        let is_small = values.map(Bytes::len).sum::<usize>() <= SMALL_WRITE_BYTES_MAX;
         let writes = WriteItems {
             writes: writes
                 .into_iter()
@@ -239,9 +237,19 @@ impl<'a> InternalTable<'a> {
                 .collect(),
             ..WriteItems::default()
         };
+        let command = levada_engine::EncodedCommand::from(
+            levada_engine::proto::command::Kind::WriteItems(writes),
+        );
         let outcome = broker
             .tables()
-            .write_items_unchecked(std::slice::from_ref(table), writes)
+            .commit_items(
+                std::slice::from_ref(table),
+                if is_small {
+                    command.essential()
+                } else {
+                    command
+                },
+            )
             .await?;
         let mut statuses = outcome.results.iter().map(|result| result.status());
         match statuses.find(|status| *status != WriteStatus::Done) {

@@ -12,7 +12,7 @@ use levada_router::{PendingReceive, RouteError};
 use tokio::time::{Instant, timeout_at};
 
 use super::guarded_receive::GuardedReceive;
-use super::messages::{Source, claim_command, next_late_claim};
+use super::messages::{Source, next_late_claim};
 use crate::broker::Queues;
 use crate::model::ReceiveOptions;
 
@@ -64,7 +64,7 @@ impl Queues {
             // Register a pending receive, with two exceptions. A claim in `late` may still return messages, and a poll
             // can return those of only one claim. The result of a receive with an attempt ID must be repeatable.
             let mut pending = (late.is_empty() && options.attempt.is_none()).then(|| {
-                let command = claim_command(id, partition_set.version, options);
+                let command = self.claim_command(id, partition_set.version, options);
                 claims.offer(
                     ticket,
                     command,

@@ -7,13 +7,12 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::future::BoxFuture;
+use levada_engine::QueueView;
 use levada_engine::proto::{
-    self, DeleteResult, NewMessage, ReceiptRef, Receive, ReceiveOutcome, Resolution, Send, Sent,
+    self, DeleteResult, NewMessage, ReceiptRef, ReceiveOutcome, Resolution, Send, Sent,
     VisibilityResult, command, outcome,
 };
-use levada_engine::{EncodedCommand, QueueView};
 use levada_router::{ClaimGuard, PartitionRoute, REQUEST_TIMEOUT, RouteError};
 use levada_types::{PartitionId, Receipt, ResourceId, boxed};
 
@@ -241,7 +240,8 @@ impl Queues {
         route: Arc<PartitionRoute>,
         options: &ReceiveOptions,
     ) -> Result<PartitionClaims, RouteError> {
-        let command = claim_command(queue, version, options);
+        let _memory = self.reserve_for_receive(queue, &route, options).await?;
+        let command = self.claim_command(queue, version, options);
         // A retry with the same receive attempt ID returns messages that are already in flight, so it is proposed even
         // when nothing is claimable.
         let claims_from = if options.attempt.is_some() {
@@ -418,24 +418,6 @@ impl Queues {
             |r| VisibilityResult::try_from(r).unwrap_or(VisibilityResult::NotFound),
         ))
     }
-}
-
-pub(super) fn claim_command(
-    queue: ResourceId,
-    version: u64,
-    options: &ReceiveOptions,
-) -> EncodedCommand {
-    let receive = Receive {
-        queue: queue.0,
-        config_version: version,
-        messages_max: options.messages_max,
-        visibility_timeout_ms: options.visibility_timeout_ms,
-        attempt: options
-            .attempt
-            .map(|a| Bytes::copy_from_slice(&a))
-            .unwrap_or_default(),
-    };
-    command::Kind::Receive(receive).into()
 }
 
 /// Waits until a claim in `late` completes, and removes it. Never resolves if `late` is empty.

@@ -4,6 +4,7 @@
 //! receive tries the partitions one after another, starting with those that this node leads. A high-throughput FIFO
 //! queue has several partitions too, and a send goes to the partition of its message group (`spread_fifo.rs`).
 
+mod claims;
 mod counts;
 mod guarded_receive;
 mod lifecycle;

@@ -84,7 +84,6 @@ impl Queues {
         partition: PartitionId,
         messages: Vec<NewMessage>,
     ) -> Result<Vec<Sent>, RouteError> {
-        self.router.check_capacity(partition)?;
         // With deduplication by group, no fencing is needed. If this node's settings are stale and deduplication has
         // become queue-wide, the partition rejects token 0.
         if queue.settings.deduplicate_by_group

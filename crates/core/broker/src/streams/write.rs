@@ -10,6 +10,7 @@ use levada_router::{REQUEST_TIMEOUT, RouteError, compression};
 use levada_types::{PartitionId, SpanContext, boxed};
 use tokio::time::Instant;
 
+use crate::QuotaMode;
 use crate::broker::Streams;
 use crate::model::Stream;
 
@@ -173,8 +174,10 @@ impl Streams {
         may_compress: bool,
     ) -> Result<PutRecordsOutcome, RouteError> {
         let partition = PartitionId(shard.partition);
-        self.router.check_capacity(partition)?;
-        let command = put_command(shard, records, may_compress);
+        let mut command = put_command(shard, records, may_compress);
+        if self.quota_mode == QuotaMode::Exempt {
+            command = command.essential();
+        }
         for _ in 0..3 {
             let (outcome, _) = self.router.write(partition, command.clone()).await?;
             match outcome.kind {

@@ -6,8 +6,6 @@
 use std::collections::BTreeMap;
 use std::slice;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use bytes::Bytes;
 use levada_engine::EncodedCommand;
@@ -29,11 +27,6 @@ const BLOB_STORE_REGION: &str = "blobs";
 /// Maximum number of attempts at a read or write. The first may find that the store is not configured in its partition
 /// yet.
 const REQUEST_ATTEMPTS_MAX: usize = 2;
-/// Blob writes pause while more bytes than this wait to be written to the local disk. The block store normally buffers
-/// up to 64 MiB.
-const UNWRITTEN_BYTES_MAX: u64 = 96 * 1024 * 1024;
-const DISK_POLL_INTERVAL: Duration = Duration::from_millis(10);
-const DISK_POLLS_MAX: usize = 500;
 
 /// An immutable snapshot of a blob store's definition.
 #[derive(Clone, Debug)]
@@ -73,6 +66,17 @@ impl BlobStore {
     pub fn attributes(&self) -> &BTreeMap<String, String> {
         &self.0.row.tags
     }
+}
+
+/// Whether writes only record a deletion or update blobs that exist, as deletes and workers do.
+fn is_bookkeeping(conditions: &[BlobCondition], writes: &[BlobWrite]) -> bool {
+    let exists = |write: &BlobWrite| {
+        conditions
+            .iter()
+            .any(|condition| condition.key == write.key && condition.version_min > 0)
+    };
+    writes.iter().all(|write| write.data.is_empty())
+        && (writes.iter().any(|write| write.value.is_none()) || writes.iter().all(exists))
 }
 
 impl Blobs {
@@ -157,16 +161,18 @@ impl Blobs {
         writes: Vec<BlobWrite>,
         metadata_bytes_max: Option<u64>,
     ) -> Result<WriteBlobsOutcome, RouteError> {
-        if writes.iter().any(|write| !write.data.is_empty()) {
-            self.wait_for_disk().await;
-            self.router.check_capacity(store.partition())?;
-        }
+        let is_bookkeeping = is_bookkeeping(&conditions, &writes);
         let command = EncodedCommand::from(command::Kind::WriteBlobs(WriteBlobs {
             table: store.id(),
             conditions,
             writes,
             metadata_bytes_max: metadata_bytes_max.unwrap_or(0),
         }));
+        let command = if is_bookkeeping {
+            command.essential()
+        } else {
+            command
+        };
         for _ in 0..REQUEST_ATTEMPTS_MAX {
             let (outcome, _) = self
                 .router
@@ -187,23 +193,6 @@ impl Blobs {
             }
         }
         Err(RouteError::Unavailable)
-    }
-
-    async fn wait_for_disk(&self) {
-        for _ in 0..DISK_POLLS_MAX {
-            if self
-                .router
-                .records()
-                .blocks
-                .stats()
-                .unwritten_bytes
-                .load(Ordering::Relaxed)
-                <= UNWRITTEN_BYTES_MAX
-            {
-                return;
-            }
-            tokio::time::sleep(DISK_POLL_INTERVAL).await;
-        }
     }
 
     /// A page of blobs that reflects every acknowledged write. The request's `table` is ignored.

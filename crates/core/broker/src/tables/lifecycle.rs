@@ -116,8 +116,31 @@ impl Tables {
     /// Replaces a table's row if the stored version still equals `row.version`.
     #[boxed]
     pub async fn change(&self, row: TableRow) -> CatalogResult<Arc<Table>> {
+        self.check_new_indexes_fit(&row).await?;
         let version = row.version;
         self.set_table(row, version).await
+    }
+
+    /// A partition builds a new index in one step, which cannot be rejected once the catalog has the index.
+    async fn check_new_indexes_fit(&self, row: &TableRow) -> Result<(), RouteError> {
+        let Some(stored) = self.get(row.table) else {
+            return Ok(());
+        };
+        let mut added = levada_engine::table_config_of(row).indexes;
+        added.retain(|index| {
+            !stored
+                .row
+                .indexes
+                .iter()
+                .any(|old| old.config.as_ref() == Some(index))
+        });
+        if added.is_empty() {
+            return Ok(());
+        }
+        let bytes = super::read::size(self, &stored, added)
+            .await?
+            .new_index_memory;
+        self.router.check_memory_for(stored.partition(), bytes)
     }
 
     async fn set_table(&self, row: TableRow, if_version: u64) -> CatalogResult<Arc<Table>> {
@@ -179,6 +202,6 @@ impl Tables {
     /// The number of items in a table and their total size.
     #[boxed]
     pub async fn size(&self, table: &Table) -> Result<TableSizeReply, RouteError> {
-        read::size(self, table).await
+        read::size(self, table, Vec::new()).await
     }
 }

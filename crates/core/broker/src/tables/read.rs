@@ -81,9 +81,14 @@ impl Tables {
     }
 }
 
-pub(super) async fn size(broker: &Broker, table: &Table) -> Result<TableSizeReply, RouteError> {
+pub(super) async fn size(
+    broker: &Broker,
+    table: &Table,
+    new_indexes: Vec<levada_engine::proto::IndexConfig>,
+) -> Result<TableSizeReply, RouteError> {
     let request = TableSizeRequest {
         table: table.row.table,
+        new_indexes,
     };
     let partition = table.partition();
     broker
@@ -112,8 +117,12 @@ pub(super) async fn handle_request(
         }
         method::TABLE_SIZE => {
             let request = TableSizeRequest::decode(body).map_err(malformed)?;
+            let table = ResourceId(request.table);
             group
-                .read(|p| p.table_size(ResourceId(request.table)))
+                .read(|p| TableSizeReply {
+                    new_index_memory: p.index_memory(table, &request.new_indexes),
+                    ..p.table_size(table)
+                })
                 .encode_to_vec()
         }
         other => return Err(malformed(format!("unknown table RPC method: {other}"))),

@@ -12,6 +12,9 @@ use crate::model::Table;
 
 /// Maximum number of attempts at a write. Each may configure one more table that the partition lacks.
 const WRITE_ATTEMPTS_MAX: usize = 8;
+/// The largest write that is treated as a consumer's checkpoint, and the memory of the largest table that can hold one.
+const CHECKPOINT_BYTES_MAX: usize = 4 << 10;
+const LEASE_TABLE_MEMORY_MAX: u64 = 8 << 20;
 
 impl Tables {
     /// Applies all writes or none. `tables` must contain every table that they name, all in one partition.
@@ -21,27 +24,44 @@ impl Tables {
         tables: &[Arc<Table>],
         writes: WriteItems,
     ) -> Result<WriteItemsOutcome, RouteError> {
-        let partition = tables.first().ok_or(RouteError::NoSuchTable)?.partition();
-        let puts = |action: &Option<item_write::Action>| {
-            matches!(action, Some(item_write::Action::Put(_)))
-        };
-        // On a nearly full disk, puts are rejected but updates are not, because clients renew leases with updates. If a
-        // table has a change feed, every write stores a stream record, so every write needs free space.
-        let has_feeds = tables.iter().any(|table| !table.row.feeds.is_empty());
-        if has_feeds || writes.writes.iter().any(|write| puts(&write.action)) {
-            self.router.check_capacity(partition)?;
-        }
-        self.write_items_unchecked(tables, writes).await
+        let changes_in_place = writes.writes.iter().all(|write| {
+            !write.condition.is_empty() || !matches!(write.action, Some(item_write::Action::Put(_)))
+        });
+        let copies = tables
+            .iter()
+            .map(|table| 1 + table.row.indexes.len() + table.row.feeds.len());
+        let command = EncodedCommand::from(command::Kind::WriteItems(writes))
+            .expanded(copies.max().unwrap_or(1));
+        // Consumers renew leases and store checkpoints with such writes, so a nearly full node rejects them last.
+        let is_checkpoint = changes_in_place
+            && command.size() <= CHECKPOINT_BYTES_MAX
+            && tables.iter().all(|table| self.may_hold_leases(table));
+        self.commit_items(
+            tables,
+            if is_checkpoint {
+                command.essential()
+            } else {
+                command
+            },
+        )
+        .await
     }
 
-    /// Like [`Self::write_items`], without checking free space.
-    pub(crate) async fn write_items_unchecked(
+    fn may_hold_leases(&self, table: &Table) -> bool {
+        let replica = self.router.replicas().group(table.partition());
+        let memory = replica.map_or(0, |group| {
+            group
+                .read(|partition| partition.table_memory(levada_types::ResourceId(table.row.table)))
+        });
+        table.row.feeds.is_empty() && memory <= LEASE_TABLE_MEMORY_MAX
+    }
+
+    pub(crate) async fn commit_items(
         &self,
         tables: &[Arc<Table>],
-        writes: WriteItems,
+        command: EncodedCommand,
     ) -> Result<WriteItemsOutcome, RouteError> {
         let partition = tables.first().ok_or(RouteError::NoSuchTable)?.partition();
-        let command = EncodedCommand::from(command::Kind::WriteItems(writes));
         for _ in 0..WRITE_ATTEMPTS_MAX {
             let (outcome, _) = self.router.write(partition, command.clone()).await?;
             match outcome.kind {

@@ -148,7 +148,16 @@ impl Topics {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         while Instant::now() < deadline {
             let latest = self.get(topic).ok_or(RouteError::NoSuchTopic)?;
-            match self.publish_atomically(&latest, partition, chunk, 0).await {
+            let publish =
+                command::Kind::Publish(self.publish_command(&latest, partition, chunk, 0));
+            match self
+                .commit_publish(
+                    &latest,
+                    partition,
+                    EncodedCommand::from(publish).essential(),
+                )
+                .await
+            {
                 Err(PublishError::Stale) => {}
                 Err(PublishError::Full) => tokio::time::sleep(CHUNK_RETRY_DELAY).await,
                 result => return result,
@@ -165,7 +174,16 @@ impl Topics {
         fan_out_through: u64,
     ) -> Result<Vec<Published>, PublishError> {
         let publish = self.publish_command(topic, partition, messages, fan_out_through);
-        let command = EncodedCommand::from(command::Kind::Publish(publish));
+        self.commit_publish(topic, partition, command::Kind::Publish(publish).into())
+            .await
+    }
+
+    async fn commit_publish(
+        &self,
+        topic: &Topic,
+        partition: PartitionId,
+        command: EncodedCommand,
+    ) -> Result<Vec<Published>, PublishError> {
         if command.size() > COMMAND_BYTES_MAX {
             return Err(PublishError::TooLarge);
         }
@@ -212,11 +230,6 @@ impl Topics {
         let messages = std::slice::from_ref(message);
         // Every node must use the same partition, because that partition deduplicates the message.
         let partition = *topic.partitions().first().ok_or(RouteError::Unavailable)?;
-        self.router.check_capacity(partition)?;
-        let route = self
-            .router
-            .route(partition)
-            .ok_or(RouteError::Unavailable)?;
         let origin = (u128::from_le_bytes(message.message_id) as u64).max(1);
         // The partition stores the outcome of each sequence number, even a rejection, so each attempt needs a new one.
         for attempt in 1..=PUBLISH_ATTEMPTS_MAX as u64 {
@@ -226,7 +239,9 @@ impl Topics {
                 messages,
                 fan_out_through,
             ));
-            let written = route.write_once((origin, attempt), vec![kind], REQUEST_TIMEOUT);
+            let written = self
+                .router
+                .write_once(partition, (origin, attempt), kind.into());
             match written.await?.kind {
                 Some(outcome::Kind::Publish(done)) if done.status() == PublishStatus::Done => {
                     return Ok(Some(done.published));

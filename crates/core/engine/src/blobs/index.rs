@@ -12,6 +12,7 @@ use std::ops::{Bound, Range};
 use prost::Message as _;
 
 use crate::proto::Blob;
+use crate::size::{Measure, StateSize, allocation};
 use crate::snapshot::{ChangeLog, Reader, Rows, Writer};
 
 /// Maximum size of an index page. It is small because each write copies a page. A larger page is split unless it has
@@ -93,6 +94,10 @@ impl Page {
         }
     }
 
+    fn memory(&self, first_key: &str) -> u64 {
+        allocation(first_key.len()) + allocation(self.bytes.len())
+    }
+
     fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
         entries(&self.bytes).map(|(_, entry)| entry)
     }
@@ -101,6 +106,8 @@ impl Page {
 #[derive(Default)]
 pub(super) struct Index {
     pages: BTreeMap<Box<str>, Page>,
+    /// The memory that the keys and values of `pages` own.
+    page_bytes: u64,
     len: usize,
     changes: ChangeLog<Box<str>>,
 }
@@ -205,7 +212,8 @@ impl Index {
     }
 
     fn replace_page(&mut self, first_key: Box<str>, page: Page) {
-        self.pages.remove(&first_key);
+        let replaced = self.pages.remove(&first_key);
+        self.page_bytes -= replaced.map_or(0, |replaced| replaced.memory(&first_key));
         self.insert_page(page);
     }
 
@@ -224,6 +232,7 @@ impl Index {
         }
         let first_key = page.entries().next().map(|entry| Box::from(entry.key));
         if let Some(first_key) = first_key {
+            self.page_bytes += page.memory(&first_key);
             self.pages.insert(first_key, page);
         }
     }
@@ -249,6 +258,22 @@ impl Index {
         timers.sort_by_key(|(due_at, entry)| (*due_at, entry.key));
         timers.truncate(count_max);
         timers.into_iter().map(|(_, entry)| entry).collect()
+    }
+}
+
+impl Measure for Index {
+    fn size(&self) -> StateSize {
+        let Self {
+            pages,
+            page_bytes,
+            len,
+            changes,
+        } = self;
+        (pages.size() + StateSize::of_changes(changes.count(*len))).with_contents(
+            *page_bytes,
+            *len,
+            changes.count(*len),
+        )
     }
 }
 

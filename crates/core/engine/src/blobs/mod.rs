@@ -16,6 +16,7 @@ use self::positions::PositionSet;
 use crate::effects::Effects;
 use crate::log::Log;
 use crate::proto::{Blob, BlobChunk, BlobCondition, BlobPage, BlobWrite, ListBlobs, Record};
+use crate::size::{Measure, StateSize};
 use crate::snapshot::{Reader, RestoreError, Rows, decode, list, single};
 
 /// The key prefix of blobs that were replaced or deleted, and are retained for their current readers.
@@ -413,6 +414,20 @@ impl BlobWrite {
             is_prefix: true,
             ..Self::delete(prefix)
         }
+    }
+}
+
+impl Measure for Blobs {
+    fn size(&self) -> StateSize {
+        let Self {
+            last_version: _,
+            metadata_bytes: _,
+            data_bytes: _,
+            log,
+            index,
+            live,
+        } = self;
+        log.size() + index.size() + live.size()
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::size::{Measure, StateSize};
+
 const WORD_BITS: u64 = u64::BITS as u64;
 
 /// The nonzero words of a bitmap, by word index.
@@ -31,5 +33,11 @@ impl PositionSet {
     pub(super) fn contains(&self, position: u64) -> bool {
         let (word, mask) = word_and_mask(position);
         self.0.get(&word).is_some_and(|bits| bits & mask != 0)
+    }
+}
+
+impl Measure for PositionSet {
+    fn size(&self) -> StateSize {
+        self.0.size()
     }
 }

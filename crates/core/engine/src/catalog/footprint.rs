@@ -15,6 +15,10 @@ const ROW_OVERHEAD_BYTES: u64 = 1_024;
 const ATTRIBUTE_OVERHEAD_BYTES: u64 = 128;
 /// The estimated memory of an empty queue, shard or table in one partition.
 const PARTITION_STATE_BYTES: u64 = 2_048;
+/// The memory of a partition's or a shard's entries in the catalog.
+const PARTITION_ENTRY_BYTES: u64 = 192;
+/// The part of the fixed cost of a row that a subscription or a value does not need.
+const COMPACT_ROW_SAVING_BYTES: u64 = 768;
 /// The estimated memory of one topic partition. A topic with three partitions takes about 3.4 KiB in total.
 const TOPIC_PARTITION_BYTES: u64 = 768;
 /// The estimated memory of an idle background worker, such as that of a delivery stream or pipe.
@@ -42,23 +46,27 @@ pub(super) const CLUSTER_VALUE_KINDS: [&str; 8] = [
 pub(super) struct Footprint {
     /// The account that the row counts against; `None` for a cluster-wide row.
     pub(super) owner: Option<AccountId>,
+    /// The bytes that count against the metadata quota. They include the resource's empty state in its partitions.
     pub(super) bytes: u64,
+    /// The memory of the row and of what nodes derive from it, without the state that partitions count themselves.
+    pub(super) memory: u64,
 }
 
 impl Footprint {
     fn new(account: &str, name: &str, partition_count: usize, content_bytes: u64) -> Self {
-        Self {
+        let bytes = ROW_OVERHEAD_BYTES + of_text(name) + content_bytes;
+        let row = Self {
             owner: account.parse().ok(),
-            bytes: ROW_OVERHEAD_BYTES
-                + of_text(name)
-                + partition_count as u64 * PARTITION_STATE_BYTES
-                + content_bytes,
-        }
+            bytes,
+            memory: bytes,
+        };
+        row.with_partitions(partition_count)
     }
 
     pub(super) fn with_partitions(self, added: usize) -> Self {
         Self {
             bytes: self.bytes + added as u64 * PARTITION_STATE_BYTES,
+            memory: self.memory + added as u64 * PARTITION_ENTRY_BYTES,
             ..self
         }
     }
@@ -132,7 +140,7 @@ impl Footprint {
         let partition_bytes = row.partitions.len() as u64 * TOPIC_PARTITION_BYTES;
         let content =
             attribute_map_bytes(&row.attributes) + attribute_map_bytes(&row.tags) + partition_bytes;
-        Self::new(&row.account, &row.name, 0, content)
+        Self::new(&row.account, &row.name, 0, content).less_memory(partition_bytes)
     }
 
     pub(super) fn for_subscription(row: &SubscriptionRow, queue_partition_count: usize) -> Self {
@@ -142,6 +150,7 @@ impl Footprint {
             queue_partition_count,
             attribute_map_bytes(&row.attributes),
         )
+        .less_memory(COMPACT_ROW_SAVING_BYTES)
     }
 
     /// The estimated memory of a catalog key-value entry. It counts against the account whose ID starts its name.
@@ -158,6 +167,14 @@ impl Footprint {
             0,
             of_text(value) + u64::from(WORKER_VALUE_KINDS.contains(&kind)) * IDLE_WORKER_BYTES,
         )
+        .less_memory(COMPACT_ROW_SAVING_BYTES)
+    }
+
+    fn less_memory(self, bytes: u64) -> Self {
+        Self {
+            memory: self.memory - bytes,
+            ..self
+        }
     }
 }
 

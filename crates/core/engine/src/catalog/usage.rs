@@ -6,24 +6,28 @@
 use std::collections::BTreeMap;
 
 use levada_types::AccountId;
-use levada_types::limits::METADATA_BYTES_DEFAULT;
 
 use super::Catalog;
 use super::footprint::Footprint;
 use crate::proto::ValueWrite;
 use crate::proto::catalog::Kind;
+use crate::size::{Measure, StateSize};
+
+/// The typical size of the name of a recently deleted queue.
+const DELETED_NAME_BYTES: u64 = 64;
 
 /// The estimated memory that the rows of each account take on every node.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct MetadataUsage {
-    accounts: BTreeMap<AccountId, u64>,
-    bytes_within_default_quota: u64,
+    /// The sums of `Footprint::bytes` and of `Footprint::memory`.
+    accounts: BTreeMap<AccountId, (u64, u64)>,
+    memory: u64,
 }
 
 impl MetadataUsage {
     /// The estimated metadata bytes of an account, across all regions.
     pub fn account_bytes(&self, account: AccountId) -> u64 {
-        self.accounts.get(&account).copied().unwrap_or(0)
+        self.accounts.get(&account).map_or(0, |(bytes, _)| *bytes)
     }
 
     /// The accounts that have rows.
@@ -31,9 +35,11 @@ impl MetadataUsage {
         self.accounts.keys().copied()
     }
 
-    /// The total metadata bytes of all accounts, with each account capped at the default quota.
-    pub const fn bytes_within_default_quota(&self) -> u64 {
-        self.bytes_within_default_quota
+    /// The memory of each account's rows, without the state of its resources in their partitions.
+    pub fn memory_by_account(&self) -> impl Iterator<Item = (AccountId, u64)> {
+        self.accounts
+            .iter()
+            .map(|(account, (_, memory))| (*account, *memory))
     }
 
     /// Records that a row was created, changed or deleted. A row's owner never changes.
@@ -46,13 +52,34 @@ impl MetadataUsage {
         else {
             return;
         };
-        let before = self.accounts.remove(&owner).unwrap_or(0);
+        let [old, new] = [old, new].map(|row| row.map_or(0, |row| row.memory));
+        let replace = |memory: u64| (memory + new).saturating_sub(old);
+        let (before, memory) = self.accounts.remove(&owner).unwrap_or_default();
         let after = before.saturating_add_signed(bytes);
-        self.bytes_within_default_quota -= before.min(METADATA_BYTES_DEFAULT);
-        self.bytes_within_default_quota += after.min(METADATA_BYTES_DEFAULT);
+        self.memory = replace(self.memory);
         if after > 0 {
-            self.accounts.insert(owner, after);
+            self.accounts.insert(owner, (after, replace(memory)));
         }
+    }
+}
+
+/// The rows of accounts are counted by their footprints, because nodes also hold what they compile from them.
+impl Measure for Catalog {
+    fn size(&self) -> StateSize {
+        let rows = self.queues.size()
+            + self.streams.rows.size()
+            + self.tables.rows.size()
+            + self.topics.rows.size()
+            + self.topics.subscriptions.size()
+            + self.values.rows_size();
+        let deleted_names = 2 * self.deleted.len() as u64 * DELETED_NAME_BYTES;
+        StateSize {
+            memory: self.usage.memory + deleted_names,
+            ..rows
+        } + self.usage.accounts.size()
+            + self.deleted.size()
+            + self.deleted_by_time.size()
+            + self.move_tasks.size()
     }
 }
 

@@ -14,6 +14,7 @@ use super::footprint::{CLUSTER_VALUE_KINDS, Footprint};
 use crate::effects::Effects;
 use crate::format::Format;
 use crate::proto::{self, CatalogError, ValueRow};
+use crate::size::StateSize;
 use crate::snapshot::{Rows, TrackedMap};
 
 /// Maximum size of one value.
@@ -54,6 +55,10 @@ pub struct Value {
 }
 
 impl Values {
+    pub(super) fn rows_size(&self) -> StateSize {
+        self.rows.size_with_contents(self.bytes as u64)
+    }
+
     pub(super) fn encode(&self, rows: &mut Rows) {
         rows.put_map((), &self.rows, |rows, _, value| rows.put((), &value.row));
     }

@@ -8,7 +8,11 @@ use std::collections::BTreeSet;
 
 use levada_types::{Timestamp, limits};
 
+use crate::size::{Measure, StateSize};
 use crate::snapshot::{Reader, RestoreError, Rows, TrackedMap, list};
+
+/// The memory of the positions of a full receive.
+const POSITIONS_BYTES: u64 = 80;
 
 /// A hash of a `ReceiveRequestAttemptId`.
 pub(super) type AttemptKey = [u8; 16];
@@ -102,5 +106,12 @@ impl Attempts {
         let positions = (0..count).map(|_| r.u64()).collect::<Result<_, _>>()?;
         self.insert(first_at, key, positions);
         Ok(())
+    }
+}
+
+impl Measure for Attempts {
+    fn size(&self) -> StateSize {
+        let Self { by_key, by_time } = self;
+        by_key.size() + by_time.size() + StateSize::of_memory(by_key.len() as u64 * POSITIONS_BYTES)
     }
 }

@@ -13,6 +13,7 @@ use hashbrown::HashTable;
 use levada_types::{Timestamp, limits};
 use sha2::{Digest, Sha256};
 
+use crate::size::{Measure, StateSize, release_unused, reserve_one};
 use crate::snapshot::{Reader, RestoreError, Rows, UnchangedRange, list};
 use crate::transfer::{hash_group, hash_u64};
 
@@ -136,6 +137,7 @@ impl Deduplication {
             return; // the `u32` index overflows only at four billion sends in five minutes
         };
         let number = self.first_number.wrapping_add(index);
+        reserve_one(&mut self.entries);
         self.entries.push_back(Entry {
             key,
             first,
@@ -166,6 +168,7 @@ impl Deduplication {
             for _ in 0..bucket.sends {
                 self.evict_oldest();
             }
+            release_unused(&mut self.entries);
         }
     }
 
@@ -194,31 +197,41 @@ impl Deduplication {
         )
     }
 
+    /// The positions from the oldest entry's message to the newest one's.
+    fn extent(&self) -> std::ops::Range<u64> {
+        let position = |entry: Option<&Entry>| entry.map(|entry| entry.first.position);
+        let end = position(self.entries.back()).map_or(0, |last| last.saturating_add(1));
+        position(self.entries.front()).unwrap_or(0)..end
+    }
+
     /// Writes one row for each new entry, keyed by the position of its message.
     pub(crate) fn encode(&self, rows: &mut Rows, section: u8) {
         let position = |entry: &Entry| entry.first.position;
-        let extent = self.entries.front().map_or(0, position)
-            ..self.entries.back().map_or(0, |last| position(last) + 1);
-        rows.put_sequence(list(section), &self.unchanged, extent, |rows, changed| {
-            // Iterate backwards, because entries are added only at the end.
-            let times = self
-                .buckets
-                .iter()
-                .rev()
-                .flat_map(|bucket| std::iter::repeat_n(bucket.at, bucket.sends));
-            let newest_first = times.zip(self.entries.iter().rev());
-            for (at, entry) in
-                newest_first.take_while(|(_, entry)| changed.contains(&position(entry)))
-            {
-                rows.write(position(entry), |w| {
-                    w.u64(entry.group_hash);
-                    w.time(at);
-                    w.bytes(&entry.key);
-                    w.u64(entry.first.position);
-                    w.bytes(&entry.first.message_id);
-                });
-            }
-        });
+        rows.put_sequence(
+            list(section),
+            &self.unchanged,
+            self.extent(),
+            |rows, changed| {
+                // Iterate backwards, because entries are added only at the end.
+                let times = self
+                    .buckets
+                    .iter()
+                    .rev()
+                    .flat_map(|bucket| std::iter::repeat_n(bucket.at, bucket.sends));
+                let newest_first = times.zip(self.entries.iter().rev());
+                for (at, entry) in
+                    newest_first.take_while(|(_, entry)| changed.contains(&position(entry)))
+                {
+                    rows.write(position(entry), |w| {
+                        w.u64(entry.group_hash);
+                        w.time(at);
+                        w.bytes(&entry.key);
+                        w.u64(entry.first.position);
+                        w.bytes(&entry.first.message_id);
+                    });
+                }
+            },
+        );
     }
 
     /// Reads the next entry from a snapshot row.
@@ -247,6 +260,23 @@ impl Deduplication {
         };
         self.push(at, key, first, group_hash);
         Ok(())
+    }
+}
+
+impl Measure for Deduplication {
+    fn size(&self) -> StateSize {
+        let Self {
+            first_number: _,
+            group_hash_count: _,
+            entries,
+            buckets,
+            numbers,
+            unchanged,
+        } = self;
+        entries.size()
+            + buckets.size()
+            + StateSize::of_memory(numbers.allocation_size() as u64)
+            + StateSize::of_changes(unchanged.changed_count(self.extent(), entries.len()))
     }
 }
 

@@ -12,6 +12,7 @@ use std::ops::Range;
 
 use levada_types::{Timestamp, limits};
 
+use crate::size::{Measure, StateSize};
 use crate::snapshot::{Reader, RestoreError, Rows, UnchangedRange, list};
 
 /// The precision of send times while the queue has no delay.
@@ -197,6 +198,18 @@ impl Delay {
         }
         self.send_times.push_back(entry);
         Ok(())
+    }
+}
+
+impl Measure for Delay {
+    fn size(&self) -> StateSize {
+        let Self {
+            unchanged: _,
+            delayed_from: _,
+            delayed: _,
+            send_times,
+        } = self;
+        send_times.size()
     }
 }
 

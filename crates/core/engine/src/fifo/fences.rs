@@ -4,6 +4,7 @@
 //! retry, so memory is bounded by replacing the lowest fences with one default fence for all IDs without an entry.
 
 use super::dedup::Key;
+use crate::size::{Measure, StateSize};
 use crate::snapshot::{Reader, RestoreError, Rows, TrackedMap, list, single};
 
 /// Maximum number of deduplication IDs with their own fencing token. Beyond it, the lower half of the tokens is
@@ -59,6 +60,16 @@ impl Fences {
             self.raise(id, r.u64()?);
         }
         Ok(())
+    }
+}
+
+impl Measure for Fences {
+    fn size(&self) -> StateSize {
+        let Self {
+            default_fence: _,
+            by_id,
+        } = self;
+        by_id.size()
     }
 }
 

@@ -9,13 +9,17 @@
 //! Groups are served round-robin: a group that becomes unblocked is ranked after all waiting messages (`rank.rs`).
 //!
 //! Group numbers are reused, so they depend on past commands. They never leave `fifo` or appear in a snapshot.
+//!
+//! A solo group ([`crate::solo`]) has no number and is in none of the indexes. Methods that return a number promote it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::waiting::Waiting;
+use super::waiting::{Waiting, encode_single};
 use crate::rank::{DeliveryRank, RankAllocator};
-use crate::snapshot::{Rows, TrackedMap, list};
+use crate::size::{Measure, StateSize, allocation, reserve_one};
+use crate::snapshot::{ChangeLog, Rows, list};
+use crate::solo::SoloGroups;
 
 /// A group's index in the slab.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,9 +34,20 @@ struct Group {
     /// The group's sort key in the round-robin delivery order. Unset (the default) while the group waits for an
     /// in-flight message, before its first receive, and always in data format 1.
     rank: DeliveryRank,
+    /// The group's part of `Groups::group_bytes`.
+    counted_bytes: u64,
 }
 
 impl Group {
+    /// The memory that the group owns.
+    fn bytes(&self) -> u64 {
+        let positions = |capacity: usize| allocation(capacity * size_of::<u64>());
+        allocation(size_of::<Self>())
+            + allocation(2 * size_of::<usize>() + self.name.len())
+            + positions(self.waiting.capacity())
+            + positions(self.in_flight.capacity())
+    }
+
     /// The first in-flight position. Only messages before it can be claimed.
     fn end(&self) -> u64 {
         self.in_flight.first().copied().unwrap_or(u64::MAX)
@@ -57,8 +72,13 @@ impl Group {
 /// Every group that has a message.
 #[derive(Debug)]
 pub(super) struct Groups {
-    by_name: TrackedMap<Arc<str>, GroupNumber>,
-    slab: Vec<Option<Group>>,
+    by_name: BTreeMap<Arc<str>, GroupNumber>,
+    solos: SoloGroups<()>,
+    /// The changed groups, including solo ones.
+    changes: ChangeLog<Arc<str>>,
+    /// The memory that the groups in `slab` own.
+    group_bytes: u64,
+    slab: VecDeque<Option<Box<Group>>>,
     unused_numbers: Vec<GroupNumber>,
     unblocked: BTreeMap<u64, GroupNumber>,
     blocked: BTreeMap<u64, GroupNumber>,
@@ -73,8 +93,11 @@ pub(super) struct Groups {
 impl Default for Groups {
     fn default() -> Self {
         Self {
-            by_name: TrackedMap::default(),
-            slab: Vec::new(),
+            by_name: BTreeMap::new(),
+            solos: SoloGroups::default(),
+            changes: ChangeLog::default(),
+            group_bytes: 0,
+            slab: VecDeque::new(),
             unused_numbers: Vec::new(),
             unblocked: BTreeMap::new(),
             blocked: BTreeMap::new(),
@@ -96,6 +119,7 @@ impl Groups {
         self.by_name
             .get(name)
             .is_some_and(|number| self.get(*number).waiting.binary_search(&position).is_ok())
+            || self.solos.find(name) == Some(position)
     }
 
     pub(super) fn first_in_flight(&self, name: &str) -> Option<u64> {
@@ -114,9 +138,25 @@ impl Groups {
         (group.waiting.len() - group.waiting.partition_point(|waiting| *waiting < position)) as u64
     }
 
+    /// The position of the oldest solo group's message, unless it is delayed.
+    fn first_ready_solo(&self) -> Option<u64> {
+        Some(self.solos.first()?.key).filter(|position| *position < self.delayed_from)
+    }
+
+    /// Whether any group can be served.
+    pub(super) fn has_next(&self) -> bool {
+        !self.order.is_empty() || self.first_ready_solo().is_some()
+    }
+
     /// The group that is served next.
-    pub(super) fn next(&self) -> Option<GroupNumber> {
-        self.order.first_key_value().map(|(_, group)| *group)
+    pub(super) fn next(&mut self) -> Option<GroupNumber> {
+        let next = self.order.first_key_value();
+        match self.first_ready_solo() {
+            Some(solo) if next.is_none_or(|(rank, _)| DeliveryRank::at(solo) < *rank) => {
+                self.promote(solo)
+            }
+            _ => next.map(|(_, group)| *group),
+        }
     }
 
     /// Sets the first delayed position.
@@ -143,26 +183,55 @@ impl Groups {
         first(&self.unblocked)
             .into_iter()
             .chain(first(&self.blocked))
+            .chain(self.solos.first().map(|solo| solo.key))
             .min()
     }
 
     /// The unblocked group whose first waiting message is at `position`.
-    pub(super) fn unblocked_group_at(&self, position: u64) -> Option<GroupNumber> {
-        self.unblocked.get(&position).copied()
+    pub(super) fn unblocked_group_at(&mut self, position: u64) -> Option<GroupNumber> {
+        self.unblocked
+            .get(&position)
+            .copied()
+            .or_else(|| self.promote(position))
     }
 
-    /// The unblocked groups whose first waiting message lies in the range, oldest first.
-    pub(super) fn unblocked_groups_in(
-        &self,
-        range: std::ops::Range<u64>,
-    ) -> impl Iterator<Item = GroupNumber> + '_ {
-        self.unblocked.range(range).map(|(_, group)| *group)
+    fn solos_in(&self, range: std::ops::Range<u64>) -> impl Iterator<Item = u64> + '_ {
+        let positions = self.solos.iter_from(range.start).map(|solo| solo.key);
+        positions.take_while(move |position| *position < range.end)
+    }
+
+    /// The number of claimable messages below the range's end, in the groups whose first waiting message is in the range.
+    pub(super) fn claimable_count_in(&self, range: std::ops::Range<u64>) -> u32 {
+        let (end, solos) = (range.end, self.solos_in(range.clone()).map(|_| 1));
+        let groups = self.unblocked.range(range);
+        let counts = groups.map(|(_, group)| self.claimable_count(*group, end));
+        counts.chain(solos).fold(0, u32::saturating_add)
+    }
+
+    /// Up to `max` claimable positions below `end`, group by group, starting with the oldest group.
+    pub(super) fn claimable_below(&self, end: u64, max: usize) -> Vec<u64> {
+        let full = self.unblocked.range(..end).take(max);
+        let full = full.map(|(head, group)| (*head, Some(self.get(*group))));
+        let solos = self.solos_in(0..end).take(max).map(|head| (head, None));
+        let mut positions = Vec::new();
+        for (head, group) in full.chain(solos).collect::<BTreeMap<_, _>>() {
+            let capacity = max - positions.len();
+            match group {
+                _ if capacity == 0 => break,
+                None => positions.push(head),
+                Some(group) => {
+                    let waiting = group.waiting.iter().take(capacity);
+                    positions.extend(waiting.take_while(|p| **p < end.min(group.end())));
+                }
+            }
+        }
+        positions
     }
 
     /// The lowest `max` positions of waiting messages in `range`, across all groups. Once `max` are found, the scan
     /// stops at the first group that starts after all of them.
     pub(super) fn waiting_in(&self, range: std::ops::Range<u64>, max: usize) -> BTreeSet<u64> {
-        let mut found = BTreeSet::<u64>::new();
+        let mut found: BTreeSet<u64> = self.solos_in(range.clone()).take(max).collect();
         for heads in [&self.unblocked, &self.blocked] {
             for (head, group) in heads.range(..range.end) {
                 if found.len() >= max && found.last().is_none_or(|last| last < head) {
@@ -194,23 +263,15 @@ impl Groups {
 
     /// The last waiting position of the named group.
     pub(super) fn last_waiting(&self, name: &str) -> Option<u64> {
-        self.get(*self.by_name.get(name)?).waiting.back().copied()
+        match self.by_name.get(name) {
+            Some(number) => self.get(*number).waiting.back().copied(),
+            None => self.solos.find(name),
+        }
     }
 
     /// The group's first in-flight position, or `u64::MAX`. Only messages below it can be claimed.
     pub(super) fn claimable_end(&self, group: GroupNumber) -> u64 {
         self.get(group).end()
-    }
-
-    /// The positions below `end` of the group's waiting messages that precede all its in-flight messages.
-    pub(super) fn claimable_below(
-        &self,
-        group: GroupNumber,
-        end: u64,
-    ) -> impl Iterator<Item = u64> + '_ {
-        let group = self.get(group);
-        let end = end.min(group.end());
-        group.waiting.iter().copied().take_while(move |p| *p < end)
     }
 
     /// How many of the group's messages below `end` a receive could claim now; 0 if it is blocked.
@@ -222,7 +283,13 @@ impl Groups {
 
     /// Appends a message to its group. Returns whether the group has no message in flight.
     pub(super) fn push(&mut self, name: &str, position: u64) -> bool {
-        let number = self.get_or_create(name);
+        self.waiting += 1;
+        let number = self.find(name);
+        if number.is_none() && self.solos.insert(position, (), name) {
+            self.mark_changed(name);
+            return true;
+        }
+        let number = number.unwrap_or_else(|| self.create(name));
         let group = self.get_mut(number);
         assert!(
             group.waiting.back().is_none_or(|last| *last < position),
@@ -230,10 +297,10 @@ impl Groups {
         );
         group.waiting.insert(position);
         let (first, unblocked) = (group.waiting.len() == 1, group.in_flight.is_empty());
-        self.waiting += 1;
         if first {
             self.index(number);
         }
+        self.recount(number);
         unblocked
     }
 
@@ -258,7 +325,7 @@ impl Groups {
 
     /// Removes a waiting message of the named group. Returns whether the message existed.
     pub(super) fn remove_waiting(&mut self, name: &str, position: u64) -> bool {
-        let Some(number) = self.by_name.get(name).copied() else {
+        let Some(number) = self.find(name) else {
             return false;
         };
         let Ok(index) = self.get(number).waiting.binary_search(&position) else {
@@ -304,6 +371,10 @@ impl Groups {
     /// Removes every waiting message below `end`, oldest group first.
     pub(super) fn remove_below(&mut self, end: u64, mut removed: impl FnMut(u64)) {
         while let Some(first) = self.first_waiting().filter(|p| *p < end) {
+            if self.remove_solo(first) {
+                removed(first);
+                continue;
+            }
             let number = self
                 .unblocked
                 .get(&first)
@@ -331,12 +402,23 @@ impl Groups {
             self.reindex_or_remove_if_empty(number);
         }
         self.waiting -= removed.len() as u64;
+        for position in Vec::from_iter(self.solos_in(positions.clone())) {
+            removed.extend(self.remove_solo(position).then_some(position));
+        }
         removed
     }
 
     /// Writes the waiting positions and the delivery rank of each changed group.
     pub(super) fn encode(&self, rows: &mut Rows, waiting_section: u8, rank_section: u8) {
-        let changed = rows.changed_keys(&self.by_name.changes);
+        let changed = rows.changed_keys(&self.changes);
+        rows.within(list(waiting_section), |rows| match changed.keys() {
+            Some(names) => names
+                .filter_map(|name| Some((name, self.solos.find(name)?)))
+                .for_each(|(name, position)| encode_single(rows, name, position)),
+            None => {
+                (self.solos.iter_from(0)).for_each(|solo| encode_single(rows, solo.name, solo.key))
+            }
+        });
         rows.put_changed(
             list(waiting_section),
             &self.by_name,
@@ -364,7 +446,7 @@ impl Groups {
 
     /// Restores a group's rank from a snapshot. Returns `false` unless the group exists and is unblocked.
     pub(super) fn restore_rank(&mut self, name: &str, rank: DeliveryRank) -> bool {
-        let Some(number) = self.by_name.get(name).copied() else {
+        let Some(number) = self.find(name) else {
             return false;
         };
         self.unindex(number);
@@ -385,7 +467,7 @@ impl Groups {
 
     /// Restores an in-flight message of this group from a snapshot.
     pub(super) fn add_in_flight(&mut self, name: &str, position: u64) -> GroupNumber {
-        let number = self.get_or_create(name);
+        let number = self.find(name).unwrap_or_else(|| self.create(name));
         self.unindex(number);
         self.get_mut(number).insert_in_flight(position);
         self.index(number);
@@ -399,31 +481,72 @@ impl Groups {
     }
 
     fn get_mut(&mut self, number: GroupNumber) -> &mut Group {
+        let len = self.len();
         let group = self.slab[number.0 as usize]
             .as_mut()
             .expect("a group number always refers to an existing group");
-        self.by_name.mark_changed(&group.name);
+        self.changes.record(len, || group.name.clone());
         group
     }
 
-    fn get_or_create(&mut self, name: &str) -> GroupNumber {
-        if let Some(number) = self.by_name.get(name) {
-            return *number;
+    fn len(&self) -> usize {
+        self.by_name.len() + self.solos.len()
+    }
+
+    fn mark_changed(&mut self, name: &str) {
+        self.changes.record(self.len(), || name.into());
+    }
+
+    fn find(&mut self, name: &str) -> Option<GroupNumber> {
+        let number = self.by_name.get(name).copied();
+        number.or_else(|| self.promote(self.solos.find(name)?))
+    }
+
+    /// Turns the solo group whose message is at `position` into a full one.
+    fn promote(&mut self, position: u64) -> Option<GroupNumber> {
+        let ((), name) = self.solos.remove(position)?;
+        let number = self.create(&name);
+        self.get_mut(number).waiting.insert(position);
+        self.index(number);
+        Some(number)
+    }
+
+    fn remove_solo(&mut self, position: u64) -> bool {
+        let Some(((), name)) = self.solos.remove(position) else {
+            return false;
+        };
+        self.mark_changed(&name);
+        self.waiting -= 1;
+        true
+    }
+
+    /// Updates `group_bytes` after a group has changed.
+    fn recount(&mut self, number: GroupNumber) {
+        if let Some(group) = &mut self.slab[number.0 as usize] {
+            let bytes = group.bytes();
+            self.group_bytes += bytes;
+            self.group_bytes -= std::mem::replace(&mut group.counted_bytes, bytes);
         }
+    }
+
+    /// Creates a group without messages. The caller adds one.
+    fn create(&mut self, name: &str) -> GroupNumber {
         let name: Arc<str> = name.into();
         let group = Group {
             name: name.clone(),
             waiting: Waiting::default(),
             in_flight: Vec::new(),
             rank: DeliveryRank::default(),
+            counted_bytes: 0,
         };
         let number = self.unused_numbers.pop().unwrap_or_else(|| {
-            self.slab.push(None);
+            reserve_one(&mut self.slab);
+            self.slab.push_back(None);
             GroupNumber(
                 u32::try_from(self.slab.len() - 1).expect("there are fewer than 2^32 groups"),
             )
         });
-        self.slab[number.0 as usize] = Some(group);
+        self.slab[number.0 as usize] = Some(Box::new(group));
         self.by_name.insert(name, number);
         number
     }
@@ -445,6 +568,7 @@ impl Groups {
 
     /// Adds a group to the indexes `unblocked` and `order`, or to `blocked`. Call after changing the group.
     fn index(&mut self, number: GroupNumber) {
+        self.recount(number);
         let group = self.get_mut(number);
         let is_unblocked = group.is_unblocked();
         if !is_unblocked {
@@ -468,6 +592,7 @@ impl Groups {
         let group = self.get(number);
         if group.waiting.is_empty() && group.in_flight.is_empty() {
             let name = group.name.clone();
+            self.group_bytes -= group.counted_bytes;
             self.by_name.remove(&name);
             self.slab[number.0 as usize] = None;
             self.unused_numbers.push(number);
@@ -475,5 +600,33 @@ impl Groups {
         }
         self.index(number);
         true
+    }
+}
+
+impl Measure for Groups {
+    fn size(&self) -> StateSize {
+        let Self {
+            rank_allocator: _,
+            delayed_from: _,
+            waiting: _,
+            by_name,
+            solos,
+            changes,
+            group_bytes,
+            slab,
+            unused_numbers,
+            unblocked,
+            blocked,
+            order,
+        } = self;
+        StateSize::of_changes(changes.count(self.len()))
+            + StateSize::of_memory(*group_bytes)
+            + by_name.size()
+            + solos.size()
+            + slab.size()
+            + unused_numbers.size()
+            + unblocked.size()
+            + blocked.size()
+            + order.size()
     }
 }

@@ -108,6 +108,7 @@ impl Harness {
             messages_max: max,
             visibility_timeout_ms: None,
             attempt: attempt.to_vec().into(),
+            conserves_memory: false,
         };
         match self.apply(command::Kind::Receive(receive)) {
             outcome::Kind::Receive(outcome) => outcome.claimed,

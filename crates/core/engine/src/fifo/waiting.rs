@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::ops::{Deref, Range};
 
-use crate::snapshot::{Rows, UnchangedRange};
+use crate::size::{release_unused, reserve_one};
+use crate::snapshot::{Rows, UnchangedRange, Writer};
 
 /// The group's positions within an aligned range of this length share a snapshot row.
 const POSITIONS_PER_ROW: u64 = 1 << 16;
@@ -19,6 +20,7 @@ impl Waiting {
     pub(super) fn insert(&mut self, position: u64) {
         self.unchanged_rows
             .mark_changed(position / POSITIONS_PER_ROW);
+        reserve_one(&mut self.positions);
         match self.positions.back() {
             Some(last) if *last > position => {
                 self.positions.insert(self.index_of(position), position)
@@ -31,6 +33,7 @@ impl Waiting {
         let position = self.positions.remove(index)?;
         self.unchanged_rows
             .mark_changed(position / POSITIONS_PER_ROW);
+        release_unused(&mut self.positions);
         Some(position)
     }
 
@@ -42,6 +45,7 @@ impl Waiting {
                 .mark_changed(position / POSITIONS_PER_ROW);
             removed(position);
         }
+        release_unused(&mut self.positions);
         indexes.len() as u64
     }
 
@@ -58,18 +62,27 @@ impl Waiting {
             let mut start = self.index_of(changed.start * POSITIONS_PER_ROW);
             while let Some(row) = self.get(start).map(row_of).filter(|row| *row < changed.end) {
                 let end = self.index_of((row + 1) * POSITIONS_PER_ROW);
-                rows.write(row, |w| {
-                    w.bytes(name.as_bytes());
-                    w.u64((end - start) as u64);
-                    let mut last = 0;
-                    for position in self.range(start..end) {
-                        w.u64(position - std::mem::replace(&mut last, *position));
-                    }
-                });
+                rows.write(row, |w| write_row(w, name, self.range(start..end)));
                 start = end;
             }
         });
     }
+}
+
+fn write_row<'a>(w: &mut Writer, name: &str, positions: impl ExactSizeIterator<Item = &'a u64>) {
+    w.bytes(name.as_bytes());
+    w.u64(positions.len() as u64);
+    let mut last = 0;
+    for position in positions {
+        w.u64(position - std::mem::replace(&mut last, *position));
+    }
+}
+
+/// Writes the row of a group with one waiting position, including the name in its key.
+pub(super) fn encode_single(rows: &mut Rows, name: &str, position: u64) {
+    rows.write((name, position / POSITIONS_PER_ROW), |w| {
+        write_row(w, name, [position].iter())
+    });
 }
 
 impl Deref for Waiting {

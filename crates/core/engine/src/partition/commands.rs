@@ -65,6 +65,10 @@ impl Partition {
             }
             command::Kind::UncountReceives(c) => self.uncount_receives(&c, effects),
             command::Kind::ResolveClaims(c) => Ok(self.resolve_claims(&c, effects)),
+            command::Kind::SealTails(c) => {
+                self.seal_tails(c, effects);
+                Ok(done_outcome())
+            }
         }
         .unwrap_or_else(outcome::Kind::Misconfigured)
     }

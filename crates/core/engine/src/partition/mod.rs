@@ -12,6 +12,7 @@ mod queue;
 mod reads;
 mod recovery;
 mod rows;
+mod size;
 mod stream_queue;
 mod tables;
 mod tiering;
@@ -28,6 +29,7 @@ use crate::format::Format;
 use crate::proposal_dedup::{ProposalDedup, ProposalStatus};
 use crate::proto::{Outcome, Proposal, command, outcome};
 use crate::shard::Shard;
+use crate::size::Resources;
 use crate::snapshot::TrackedMap;
 use crate::table::{Table, Transactions};
 use crate::tier::Deletions;
@@ -35,14 +37,13 @@ use crate::topic::Topic;
 use crate::transfer::Transfers;
 use queue::Queue;
 pub use recovery::Inconsistency;
+pub use size::Tail;
 
 /// How long a dropped queue's tombstone is retained, so that a late configure command cannot recreate the queue. It
 /// exceeds the longest delay of such a command.
 const TOMBSTONE_RETENTION_MS: u64 = 24 * 3_600 * 1_000;
 /// Maximum number of tombstones of dropped queues. Beyond it, the oldest is evicted.
 const TOMBSTONES_MAX: usize = 65_536;
-
-type Resources<T> = TrackedMap<ResourceId, T, true>;
 
 /// The replicated state of one partition.
 pub struct Partition {
@@ -58,7 +59,7 @@ pub struct Partition {
     /// Tables and blob stores.
     tables: Resources<Table>,
     /// Topic partitions.
-    topics: TrackedMap<ResourceId, Topic>,
+    topics: Resources<Topic>,
     transactions: Transactions,
     /// For each stream queue (a queue that reads a stream), its shards in this partition. Mirrors `Shard::queues`.
     stream_queues: BTreeMap<u64, BTreeSet<ResourceId>>,
@@ -81,11 +82,11 @@ impl Partition {
             id,
             at: Timestamp::ZERO,
             format: Format::FIRST,
-            queues: TrackedMap::default(),
+            queues: Resources::default(),
             implicit_queue_start: 0,
-            shards: TrackedMap::default(),
-            tables: TrackedMap::default(),
-            topics: TrackedMap::default(),
+            shards: Resources::default(),
+            tables: Resources::default(),
+            topics: Resources::default(),
             transactions: Transactions::default(),
             stream_queues: BTreeMap::new(),
             due: BTreeSet::new(),
@@ -109,6 +110,12 @@ impl Partition {
     ) -> Vec<Outcome> {
         self.at = self.at.max(at);
         self.advance_time(effects);
+        let outcomes = self.apply_proposal(proposal, effects);
+        self.measure();
+        outcomes
+    }
+
+    fn apply_proposal(&mut self, proposal: Proposal, effects: &mut Effects) -> Vec<Outcome> {
         let Proposal {
             origin,
             sequence,

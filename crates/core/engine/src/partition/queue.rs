@@ -11,6 +11,7 @@ use crate::proto::{
     ClaimResolution, DeleteResult, NewMessage, NewVisibility, QueueConfig, ReceiptRef, Receive,
     Record, Sent, VisibilityResult,
 };
+use crate::size::{Measure, StateSize, allocation};
 use crate::standard::StandardQueue;
 use crate::trace::ArrivalCause;
 use crate::view::{Counts, MessageView, QueueView, Selection};
@@ -262,5 +263,24 @@ impl Queue {
             at_in_flight_limit,
             claimable: !at_in_flight_limit && index!(&self.index, has_claimable()),
         }
+    }
+}
+
+impl Measure for Queue {
+    fn size(&self) -> StateSize {
+        let Self {
+            config: _,
+            format: _,
+            due: _,
+            log,
+            index,
+        } = self;
+        log.size()
+            + match index {
+                Index::Standard(queue) => queue.size(),
+                Index::Fifo(queue) => {
+                    queue.size() + StateSize::of_memory(allocation(size_of::<FifoQueue>()))
+                }
+            }
     }
 }

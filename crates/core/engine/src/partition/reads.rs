@@ -77,7 +77,7 @@ impl Partition {
         shard.or_else(|| Some(&self.topics.get(&log)?.log))
     }
 
-    fn resource_log(&self, log: ResourceId) -> Option<&Log> {
+    pub(super) fn resource_log(&self, log: ResourceId) -> Option<&Log> {
         let queue = self.queues.get(&log).map(|queue| &queue.log);
         queue
             .or_else(|| self.shard_or_archive_log(log))

@@ -35,11 +35,13 @@ impl Partition {
     /// The changes to the rows since the previous call, or since the partition was restored. The time that this takes
     /// depends on the changes, not on the size of the state.
     pub fn take_changes(&mut self) -> Changes {
+        self.mark_saved();
         self.encode(Selection::Changed).into_changes()
     }
 
     /// Like [`Self::take_changes`], but retains none of the earlier rows.
     pub fn take_all_rows(&mut self) -> Changes {
+        self.mark_saved();
         self.encode(Selection::All).into_changes()
     }
 
@@ -61,7 +63,8 @@ impl Partition {
             rows.write((), |w| w.time(*at))
         });
         rows.within(Table::Queue, |rows| self.encode_resources(rows));
-        rows.put_map(Table::Topic, &self.topics, |rows, _, topic| {
+        let topics = rows.changed_keys(&self.topics.changes);
+        rows.put_changed(Table::Topic, &self.topics, &topics, |rows, _, topic| {
             topic.encode(rows)
         });
         if let Some(catalog) = &self.catalog {
@@ -114,8 +117,10 @@ impl Partition {
         }
         partition.finish_load()?;
         if *header_key == HEADER_KEY {
+            partition.mark_saved();
             partition.encode(Selection::None);
         }
+        partition.measure();
         Ok(partition)
     }
 
@@ -131,7 +136,12 @@ impl Partition {
         Ok(())
     }
 
-    fn load_row(&mut self, table: u8, key: &[u8], value: &Bytes) -> Result<(), RestoreError> {
+    pub(super) fn load_row(
+        &mut self,
+        table: u8,
+        key: &[u8],
+        value: &Bytes,
+    ) -> Result<(), RestoreError> {
         const TABLES: [Table; 11] = [
             Table::Proposer,
             Table::Outcome,
@@ -272,6 +282,9 @@ impl Partition {
         for id in ids {
             if let Some(queue) = self.queues.get_mut(&id) {
                 queue.log.finish_load()?;
+                if let Index::Standard(index) = &mut queue.index {
+                    index.finish_load();
+                }
             }
             self.reschedule(id);
         }

@@ -124,7 +124,7 @@ impl Partition {
         }
         if !c.token.is_empty() {
             self.transactions
-                .record_token(self.at, c.token, c.fingerprint);
+                .record_token(self.at, &c.token, &c.fingerprint);
         }
         Ok(respond(results, TokenResult::New))
     }
@@ -163,6 +163,7 @@ impl Partition {
         TableSizeReply {
             items: table.map_or(0, |table| table.len() as u64),
             bytes: table.map_or(0, |table| table.bytes() + table.blobs.metadata_bytes),
+            new_index_memory: 0,
         }
     }
 

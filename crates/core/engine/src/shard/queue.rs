@@ -22,6 +22,7 @@ use crate::proto::{
     ClaimResolution, DeleteResult, Hold, NewVisibility, ReceiptRef, Receive, Resolution,
     ShardQueueConfig, VisibilityResult,
 };
+use crate::size::{Measure, StateSize};
 use crate::snapshot::TrackedMap;
 use crate::standard::PositionRanges;
 use crate::view::Counts;
@@ -468,5 +469,29 @@ impl ShardQueue {
     /// Records that expired before they were acknowledged.
     pub(crate) fn expired_count(&self) -> u64 {
         self.expired_count
+    }
+}
+
+impl Measure for QueueRecords {
+    fn size(&self) -> StateSize {
+        let Self {
+            unreceived,
+            requeued,
+            claims,
+            timers,
+        } = self;
+        unreceived.size() + requeued.size() + claims.size() + timers.size()
+    }
+}
+
+impl Measure for ShardQueue {
+    fn size(&self) -> StateSize {
+        let Self {
+            config: _,
+            expired_count: _,
+            live,
+            dead,
+        } = self;
+        live.size() + dead.size()
     }
 }

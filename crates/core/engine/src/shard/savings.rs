@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use levada_types::Timestamp;
 
 use super::EXPIRY_INTERVAL_MS;
+use crate::size::{Measure, StateSize};
 use crate::snapshot::{Reader, RestoreError, Rows, UnchangedRange, list};
 
 /// The key prefix (section) of the snapshot rows.
@@ -68,5 +69,16 @@ impl Savings {
             self.add_to_interval(row.u64()?, row.u64()?);
         }
         Ok(())
+    }
+}
+
+impl Measure for Savings {
+    fn size(&self) -> StateSize {
+        let Self {
+            unchanged: _,
+            total: _,
+            intervals,
+        } = self;
+        intervals.size()
     }
 }

@@ -9,6 +9,8 @@ use std::collections::{BTreeMap, BTreeSet, btree_map};
 use std::fmt;
 use std::ops::{Deref, Range};
 
+use crate::size::{Measure, StateSize};
+
 /// The keys that have changed.
 #[derive(Default)]
 pub(crate) enum ChangedKeys<K> {
@@ -34,6 +36,17 @@ impl<K> ChangedKeys<K> {
         Some(keys.into_iter().flatten())
     }
 
+    pub(crate) fn contains(&self, key: &K) -> bool
+    where
+        K: Ord,
+    {
+        match self {
+            Self::All => true,
+            Self::None => false,
+            Self::Some(keys) => keys.contains(key),
+        }
+    }
+
     pub(crate) fn union(all: &[Self]) -> Self
     where
         K: Ord + Clone,
@@ -51,6 +64,26 @@ pub(crate) struct ChangeLog<K>(Cell<ChangedKeys<K>>);
 impl<K> Default for ChangeLog<K> {
     fn default() -> Self {
         Self(Cell::new(ChangedKeys::All))
+    }
+}
+
+impl<K> fmt::Debug for ChangeLog<K> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ChangeLog").finish_non_exhaustive()
+    }
+}
+
+impl<K> ChangeLog<K> {
+    /// The number of entries that the next checkpoint visits in a collection with `len` entries.
+    pub(crate) fn count(&self, len: usize) -> u64 {
+        let changed = self.0.replace(ChangedKeys::None);
+        let count = match &changed {
+            ChangedKeys::All => len,
+            ChangedKeys::None => 0,
+            ChangedKeys::Some(keys) => keys.len(),
+        };
+        self.0.set(changed);
+        count as u64
     }
 }
 
@@ -90,8 +123,7 @@ impl<K: Ord + Clone, V, const IS_EXACT: bool> TrackedMap<K, V, IS_EXACT> {
         }
     }
 
-    /// Records a change to data that belongs to an entry, but is stored elsewhere.
-    pub(crate) fn mark_changed(&mut self, key: &K) {
+    fn mark_changed(&mut self, key: &K) {
         self.changes.record(self.changes_max(), || key.clone());
     }
 
@@ -118,13 +150,22 @@ impl<K: Ord + Clone, V, const IS_EXACT: bool> TrackedMap<K, V, IS_EXACT> {
     {
         let (key, value) = self.entries.remove_entry(key)?;
         self.changes.record(self.changes_max(), || key);
+        self.release_if_empty();
         Some(value)
     }
 
     pub(crate) fn pop_first(&mut self) -> Option<(K, V)> {
         let (key, value) = self.entries.pop_first()?;
         self.mark_changed(&key);
+        self.release_if_empty();
         Some((key, value))
+    }
+
+    /// An empty `BTreeMap` retains its root node, which adds up over many idle queues.
+    fn release_if_empty(&mut self) {
+        if self.entries.is_empty() {
+            self.entries.clear();
+        }
     }
 
     /// Gives up tracking until the next checkpoint, for a change that can affect every entry.
@@ -139,6 +180,20 @@ impl<K, V, const IS_EXACT: bool> Deref for TrackedMap<K, V, IS_EXACT> {
 
     fn deref(&self) -> &Self::Target {
         &self.entries
+    }
+}
+
+impl<K, V> TrackedMap<K, V> {
+    /// Like [`Measure::size`], for entries that own `bytes` in total and write them to their rows.
+    pub(crate) fn size_with_contents(&self, bytes: u64) -> StateSize {
+        let changed = self.changes.count(self.len());
+        self.size().with_contents(bytes, self.len(), changed)
+    }
+}
+
+impl<K, V> Measure for TrackedMap<K, V> {
+    fn size(&self) -> StateSize {
+        self.entries.size() + StateSize::of_changes(self.changes.count(self.len()))
     }
 }
 
@@ -190,6 +245,13 @@ impl UnchangedRange {
         } else {
             *end = key;
         }
+    }
+
+    /// An upper bound on the changed entries of a sequence that has `len` entries, with keys within `keys`.
+    pub(crate) fn changed_count(&self, keys: Range<u64>, len: usize) -> u64 {
+        let (start, end) = self.0.get();
+        let unchanged = end.min(keys.end).saturating_sub(start.max(keys.start));
+        (keys.end.saturating_sub(keys.start) - unchanged).min(len as u64)
     }
 
     /// Returns the unchanged part of `keys`, which is the extent of the sequence, and marks all of it as unchanged.

@@ -3,6 +3,7 @@
 use levada_types::Timestamp;
 
 use super::tenants::TenantId;
+use crate::size::{Measure, StateSize};
 use crate::snapshot::TrackedMap;
 
 /// Consecutive positions `[first, end)` of one tenant with the same due time.
@@ -91,5 +92,12 @@ impl DelayedMessages {
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (Timestamp, DelayedRange)> + '_ {
         self.ranges.iter().map(|((due, _), range)| (*due, *range))
+    }
+}
+
+impl Measure for DelayedMessages {
+    fn size(&self) -> StateSize {
+        let Self { len: _, ranges } = self;
+        ranges.size()
     }
 }

@@ -147,11 +147,21 @@ fn check_invariants(queue: &StandardQueue, log: &Log) {
 fn check_tenants(tenants: &TenantQueues) {
     let in_groups = tenants.grouped.iter().flat_map(|t| t.by_id.values());
     let ready = tenants.ungrouped.len() + in_groups.map(|t| t.ready.len()).sum::<u64>();
-    assert_eq!(ready, tenants.ready());
+    let solos = tenants
+        .grouped
+        .as_ref()
+        .map_or(0, |grouped| grouped.solos.len());
+    assert_eq!(ready + solos as u64, tenants.ready());
     let Some(grouped) = &tenants.grouped else {
         return;
     };
-    assert!(!grouped.by_id.is_empty());
+    assert!(grouped.by_id.len() + solos > 0);
+    assert!(
+        grouped
+            .solos
+            .iter_from(0)
+            .all(|solo| !grouped.by_group.contains_key(solo.name))
+    );
     for (id, tenant) in grouped.by_id.iter() {
         assert_eq!(grouped.by_group.get(&tenant.group), Some(id));
     }

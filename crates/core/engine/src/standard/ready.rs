@@ -10,6 +10,7 @@ use levada_types::Timestamp;
 use super::RequeuedMessages;
 use super::tenants::TenantId;
 use crate::rank::DeliveryRank;
+use crate::size::{Measure, StateSize};
 use crate::snapshot::{Rows, TrackedMap};
 
 /// The receive count and first receive time of a message.
@@ -155,11 +156,28 @@ impl PositionRanges {
     }
 }
 
+impl Measure for PositionRanges {
+    fn size(&self) -> StateSize {
+        let Self { ranges, len: _ } = self;
+        ranges.size()
+    }
+}
+
 /// The ready messages of one tenant.
 #[derive(Default)]
 pub(super) struct ReadyMessages {
     pub(super) unreceived: PositionRanges,
     pub(super) requeued: RequeuedMessages,
+}
+
+impl Measure for ReadyMessages {
+    fn size(&self) -> StateSize {
+        let Self {
+            unreceived,
+            requeued,
+        } = self;
+        unreceived.size() + requeued.size()
+    }
 }
 
 impl ReadyMessages {
@@ -189,6 +207,11 @@ impl ReadyMessages {
             Some((_, position)) => Some((position, self.requeued.remove(position)?)),
             None => Some((self.unreceived.pop_first()?, ReceiveHistory::default())),
         }
+    }
+
+    pub(super) fn pop_requeued(&mut self) -> Option<(u64, ReceiveHistory)> {
+        let (_, position) = self.requeued.first()?;
+        Some((position, self.requeued.remove(position)?))
     }
 
     pub(super) fn lowest(&self) -> Option<u64> {
@@ -228,7 +251,7 @@ impl ReadyMessages {
 }
 
 /// Adds `messages`, which must be in position order, to `found`, retaining the `max` lowest positions.
-fn merge_lowest(
+pub(super) fn merge_lowest(
     messages: impl Iterator<Item = (u64, ReceiveHistory)>,
     max: usize,
     found: &mut BTreeMap<u64, ReceiveHistory>,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::ready::ReceiveHistory;
 use crate::rank::DeliveryRank;
+use crate::size::{Measure, StateSize};
 use crate::snapshot::TrackedMap;
 
 /// A tenant's messages that became visible again because their claims ended without a delete.
@@ -29,6 +30,10 @@ impl RequeuedMessages {
     pub(super) fn remove(&mut self, position: u64) -> Option<ReceiveHistory> {
         let (history, rank) = self.by_position.remove(&position)?;
         self.order.remove(&(rank, position));
+        if self.order.is_empty() {
+            // Frees the root node.
+            self.order.clear();
+        }
         Some(history)
     }
 
@@ -67,5 +72,12 @@ impl RequeuedMessages {
     pub(super) fn iter(&self) -> impl Iterator<Item = (u64, ReceiveHistory, DeliveryRank)> + '_ {
         let all = self.by_position.iter();
         all.map(|(position, (history, rank))| (*position, *history, *rank))
+    }
+}
+
+impl Measure for RequeuedMessages {
+    fn size(&self) -> StateSize {
+        let Self { by_position, order } = self;
+        by_position.size() + order.size()
     }
 }

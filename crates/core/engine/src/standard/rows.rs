@@ -108,17 +108,12 @@ impl StandardQueue {
         let Some(grouped) = &self.tenants.grouped else {
             return;
         };
-        let (tenants, changed) = (&grouped.by_id, rows.changed_keys(&grouped.by_id.changes));
+        let (tenants, changed) = (&grouped.by_id, rows.changed_keys(&grouped.changes));
         rows.put_changed(
             list(SECTION_TENANTS),
             tenants,
             &changed,
-            |rows, id, tenant| {
-                rows.write((), |w| {
-                    w.u64(*id);
-                    w.bytes(tenant.group.as_bytes());
-                });
-            },
+            |rows, id, tenant| rows.write((), |w| write_tenant(w, *id, &tenant.group)),
         );
         rows.put_changed((unreceived, 1_u8), tenants, &changed, |rows, id, tenant| {
             tenant.ready.unreceived.encode(rows, *id)
@@ -126,6 +121,24 @@ impl StandardQueue {
         rows.put_changed((requeued, 1_u8), tenants, &changed, |rows, id, tenant| {
             encode_requeued(rows, *id, &tenant.ready)
         });
+        // A solo tenant changes only by being created, so the changed ones are the newest.
+        let solos = grouped.solos.newest_first();
+        for solo in solos.take_while(|solo| changed.contains(&solo.value)) {
+            let (id, position) = (solo.value, solo.key);
+            rows.write((list(SECTION_TENANTS), id), |w| {
+                write_tenant(w, id, solo.name)
+            });
+            rows.write(((unreceived, 1_u8), (id, position)), |w| {
+                [id, position, position + 1]
+                    .into_iter()
+                    .for_each(|n| w.u64(n))
+            });
+        }
+    }
+
+    /// Ends a restore, after the last row.
+    pub(crate) fn finish_load(&mut self) {
+        self.tenants.finish_load();
     }
 
     /// Restores one snapshot row. Rows arrive in order of section and suffix.
@@ -135,18 +148,18 @@ impl StandardQueue {
             match section {
                 SECTION_LAST_TENANT => self.tenants.last_id = r.u64()?,
                 SECTION_TENANTS => {
-                    let (tenant, last) = (r.u64()?, self.tenants.last_id);
-                    let group = r.str()?;
-                    if tenant == UNGROUPED || group.is_empty() {
-                        return Err(RestoreError::Row("lane"));
+                    let (tenant, group) = (r.u64()?, r.str()?);
+                    if tenant == UNGROUPED
+                        || group.is_empty()
+                        || !self.tenants.restore_tenant(tenant, group)
+                    {
+                        return Err(RestoreError::Row("tenant"));
                     }
-                    self.tenants.add_tenant(tenant, group);
-                    self.tenants.last_id = last;
                 }
                 SECTION_UNRECEIVED => {
                     let tenant = r.u64()?;
                     let (first, end) = read_range(r)?;
-                    self.tenants.add(tenant, first, end);
+                    self.tenants.restore_unreceived(tenant, first, end);
                 }
                 SECTION_REQUEUED | SECTION_REQUEUED_WITH_RANK => {
                     let (tenant, position) = (r.u64()?, r.u64()?);
@@ -228,6 +241,11 @@ fn encode_requeued(rows: &mut Rows, tenant: TenantId, ready: &ReadyMessages) {
             });
         },
     );
+}
+
+fn write_tenant(w: &mut Writer, id: TenantId, group: &str) {
+    w.u64(id);
+    w.bytes(group.as_bytes());
 }
 
 fn write_history(w: &mut Writer, history: &ReceiveHistory) {

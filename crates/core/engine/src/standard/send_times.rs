@@ -10,6 +10,7 @@ use levada_types::Timestamp;
 
 use super::tenants::TenantId;
 use crate::log::expiry;
+use crate::size::{Measure, StateSize};
 use crate::snapshot::TrackedMap;
 
 /// Consecutive positions `[first, end)` of one tenant that were sent in the same second.
@@ -77,5 +78,15 @@ impl OriginalSendTimes {
         {
             self.by_time.remove(&(range.sent_second, range.first));
         }
+    }
+}
+
+impl Measure for OriginalSendTimes {
+    fn size(&self) -> StateSize {
+        let Self {
+            by_position,
+            by_time,
+        } = self;
+        by_position.size() + by_time.size()
     }
 }

@@ -3,13 +3,17 @@
 //! On a standard queue, a message's group names its tenant, and all messages without a group form one more tenant. The
 //! tenant with the fewest in-flight messages is served, and ties go to the one whose next message has the lowest rank.
 //! A tenant with a large backlog or slow consumers therefore does not delay the others. A queue without groups stores
-//! only the state of its single tenant.
+//! only the state of its single tenant. A tenant with just one new message is stored in a compact form (`solo.rs`).
+
+mod solo;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::ready::{PickedMessage, ReadyMessages, ReceiveHistory};
+use super::ready::{PickedMessage, ReadyMessages, ReceiveHistory, merge_lowest};
 use crate::rank::{DeliveryRank, RankAllocator};
-use crate::snapshot::TrackedMap;
+use crate::size::{Measure, StateSize, allocation};
+use crate::snapshot::ChangeLog;
+use crate::solo::{PackedNames, SoloGroups};
 
 /// Identifies a tenant. IDs are assigned in order of first appearance, and never reused.
 pub(super) type TenantId = u64;
@@ -25,10 +29,26 @@ pub(super) struct Tenant {
     delayed: u64,
 }
 
+impl Tenant {
+    /// The memory that the tenant owns, including the copy of its name in `by_group`.
+    fn bytes(&self) -> u64 {
+        2 * allocation(self.group.len()) + self.ready.size().memory
+    }
+}
+
 /// The tenants of a queue that uses groups.
+#[derive(Default)]
 pub(super) struct GroupedTenants {
-    /// Every tenant with a group that has a message in any state. Excludes [`UNGROUPED`].
-    pub(super) by_id: TrackedMap<TenantId, Tenant>,
+    /// The tenants that have a message in any state, except [`UNGROUPED`] and the solo ones.
+    pub(super) by_id: BTreeMap<TenantId, Tenant>,
+    /// The memory that the values of `by_id` own.
+    tenant_bytes: u64,
+    /// The solo tenants, which are in none of the indexes below.
+    pub(super) solos: SoloGroups<TenantId>,
+    /// During a restore: the tenants that may turn out to be solo, each with its position, or 0 before that is loaded.
+    loading: PackedNames<u64>,
+    /// The changed tenants, including solo ones.
+    pub(super) changes: ChangeLog<TenantId>,
     pub(super) by_group: BTreeMap<Box<str>, TenantId>,
     /// The delivery order: (in-flight count, rank of the next message, tenant) of each tenant with a ready message,
     /// including [`UNGROUPED`].
@@ -47,14 +67,38 @@ pub(super) struct TenantIndexKeys {
 }
 
 impl GroupedTenants {
-    fn new() -> Self {
-        Self {
-            by_id: TrackedMap::default(),
-            by_group: BTreeMap::new(),
-            order: BTreeSet::new(),
-            lowest: BTreeSet::new(),
-            tenant_by_requeued: BTreeMap::new(),
-        }
+    fn len(&self) -> usize {
+        self.by_id.len() + self.solos.len()
+    }
+
+    fn mark_changed(&mut self, tenant: TenantId) {
+        self.changes.record(self.len(), || tenant);
+    }
+}
+
+impl Measure for GroupedTenants {
+    fn size(&self) -> StateSize {
+        let Self {
+            by_id,
+            tenant_bytes,
+            solos,
+            loading,
+            changes,
+            by_group,
+            order,
+            lowest,
+            tenant_by_requeued,
+        } = self;
+        let owned = StateSize::of_memory(allocation(size_of::<Self>()));
+        let changed = changes.count(self.len());
+        (owned + StateSize::of_changes(changed)).with_contents(*tenant_bytes, self.len(), changed)
+            + by_id.size()
+            + solos.size()
+            + loading.size()
+            + by_group.size()
+            + order.size()
+            + lowest.size()
+            + tenant_by_requeued.size()
     }
 }
 
@@ -76,25 +120,44 @@ pub(super) struct TenantQueues {
 impl TenantQueues {
     /// The tenant of a group, created if there is none. The caller adds a message to it.
     pub(super) fn tenant_of(&mut self, group: &str) -> TenantId {
-        self.find(group)
-            .unwrap_or_else(|| self.add_tenant(self.last_id.saturating_add(1), group))
+        self.find(group).unwrap_or_else(|| {
+            let tenant = self.next_id();
+            self.add_tenant(tenant, group);
+            tenant
+        })
     }
 
-    /// The tenant of a group, if it exists.
-    pub(super) fn find(&self, group: &str) -> Option<TenantId> {
+    /// The tenant of a group, if it exists. A solo tenant is promoted.
+    pub(super) fn find(&mut self, group: &str) -> Option<TenantId> {
         if group.is_empty() {
             return Some(UNGROUPED);
         }
-        self.grouped.as_ref()?.by_group.get(group).copied()
+        let grouped = self.grouped.as_ref()?;
+        match grouped.by_group.get(group) {
+            Some(tenant) => Some(*tenant),
+            None => self.promote(grouped.solos.find(group)?),
+        }
     }
 
-    /// Creates a tenant. Its ID must exceed all earlier ones.
-    pub(super) fn add_tenant(&mut self, tenant: TenantId, group: &str) -> TenantId {
-        self.last_id = tenant;
-        let first = self.grouped.is_none();
-        let grouped = self
-            .grouped
-            .get_or_insert_with(|| Box::new(GroupedTenants::new()));
+    fn next_id(&mut self) -> TenantId {
+        self.last_id = self.last_id.saturating_add(1);
+        self.last_id
+    }
+
+    /// The tenants with a group, whose indexes are created if there are none yet.
+    fn grouped_mut(&mut self) -> &mut GroupedTenants {
+        let ungrouped = self.grouped.is_none().then(|| self.keys(UNGROUPED));
+        let grouped = self.grouped.get_or_insert_default();
+        if let Some(Some(keys)) = ungrouped {
+            grouped.order.insert(keys.order);
+            grouped.lowest.insert(keys.lowest);
+        }
+        grouped
+    }
+
+    /// Creates a tenant without messages.
+    fn add_tenant(&mut self, tenant: TenantId, group: &str) {
+        let grouped = self.grouped_mut();
         grouped.by_group.insert(group.into(), tenant);
         let new = Tenant {
             group: group.into(),
@@ -102,11 +165,15 @@ impl TenantQueues {
             in_flight: 0,
             delayed: 0,
         };
+        grouped.tenant_bytes += new.bytes();
+        grouped.mark_changed(tenant);
         grouped.by_id.insert(tenant, new);
-        if first {
-            self.update_indexes(UNGROUPED, None);
-        }
-        tenant
+    }
+
+    /// Frees the indexes if no message has a group.
+    fn release_if_ungrouped(&mut self) {
+        self.grouped
+            .take_if(|grouped| grouped.len() == 0 && grouped.loading.is_empty());
     }
 
     /// A tenant's index entries, if it has a ready message.
@@ -132,25 +199,30 @@ impl TenantQueues {
     ) -> Option<T> {
         // The tenant indexes exist only while some message has a group.
         let before = if self.grouped.is_some() {
+            self.promote_loading(tenant);
             self.keys(tenant)
         } else {
             None
         };
-        let grouped = self.grouped.as_mut();
-        let found = grouped.and_then(|grouped| grouped.by_id.get_mut(&tenant));
-        let (ready, in_flight, delayed) = match found {
-            Some(found) => (&mut found.ready, &mut found.in_flight, &mut found.delayed),
-            None if tenant == UNGROUPED => {
-                (&mut self.ungrouped, &mut self.ungrouped_in_flight, &mut 0)
-            }
-            None => return None,
-        };
-        let ready_before = ready.len();
-        let result = f(ready, in_flight, delayed);
+        let (ready_before, result, ready_after);
+        if tenant == UNGROUPED {
+            ready_before = self.ungrouped.len();
+            result = f(&mut self.ungrouped, &mut self.ungrouped_in_flight, &mut 0);
+            ready_after = self.ungrouped.len();
+        } else {
+            let grouped = self.grouped.as_mut()?;
+            let found = grouped.by_id.get_mut(&tenant)?;
+            grouped.tenant_bytes -= found.bytes();
+            ready_before = found.ready.len();
+            result = f(&mut found.ready, &mut found.in_flight, &mut found.delayed);
+            ready_after = found.ready.len();
+            grouped.tenant_bytes += found.bytes();
+            grouped.mark_changed(tenant);
+        }
         self.ready = self
             .ready
             .saturating_sub(ready_before)
-            .saturating_add(ready.len());
+            .saturating_add(ready_after);
         self.update_indexes(tenant, before);
         Some(result)
     }
@@ -176,11 +248,10 @@ impl TenantQueues {
         let empty = |t: &Tenant| t.in_flight == 0 && t.delayed == 0 && t.ready.len() == 0;
         if after.is_none() && grouped.by_id.get(&tenant).is_some_and(empty) {
             if let Some(removed) = grouped.by_id.remove(&tenant) {
+                grouped.tenant_bytes -= removed.bytes();
                 grouped.by_group.remove(&removed.group);
             }
-            if grouped.by_id.is_empty() {
-                self.grouped = None;
-            }
+            self.release_if_ungrouped();
         }
     }
 
@@ -213,14 +284,32 @@ impl TenantQueues {
 
     /// Removes the next message to deliver. It counts as in flight until `remove_in_flight` or `requeue_message`.
     pub(super) fn pick(&mut self) -> Option<PickedMessage> {
-        let grouped = self.grouped.as_ref();
-        let tenant = match grouped {
+        self.promote_if_next();
+        let tenant = match &self.grouped {
             Some(grouped) => grouped.order.first()?.2,
             None => UNGROUPED,
         };
+        self.pick_from(tenant, ReadyMessages::pop)
+    }
+
+    /// Like [`Self::pick`], but only among the messages that were received before.
+    pub(super) fn pick_requeued(&mut self) -> Option<PickedMessage> {
+        let grouped = self.grouped.as_ref();
+        let tenant = grouped.and_then(|grouped| grouped.tenant_by_requeued.values().next());
+        self.pick_from(
+            tenant.copied().unwrap_or(UNGROUPED),
+            ReadyMessages::pop_requeued,
+        )
+    }
+
+    fn pick_from(
+        &mut self,
+        tenant: TenantId,
+        pop: impl FnOnce(&mut ReadyMessages) -> Option<(u64, ReceiveHistory)>,
+    ) -> Option<PickedMessage> {
         // Pop and count in one update. Otherwise the tenant could be empty in between, and would be removed.
         let (position, history) = self.update_tenant(tenant, |ready, in_flight, _| {
-            let popped = ready.pop();
+            let popped = pop(ready);
             *in_flight += u64::from(popped.is_some());
             popped
         })??;
@@ -310,6 +399,9 @@ impl TenantQueues {
 
     /// Removes a ready message of a tenant.
     pub(super) fn remove(&mut self, tenant: TenantId, position: u64) -> bool {
+        if self.remove_solo(tenant, position) {
+            return true;
+        }
         let removed = self.update_tenant(tenant, |ready, _, _| ready.remove(position));
         if removed == Some(true) {
             self.unindex_requeued(position);
@@ -328,8 +420,11 @@ impl TenantQueues {
         if self.ungrouped.contains(position) {
             return Some(UNGROUPED);
         }
-        // Only tenants whose lowest ready position is at most `position` can have it.
         let grouped = self.grouped.as_ref()?;
+        if let Some(solo) = grouped.solos.get(position) {
+            return Some(solo.value);
+        }
+        // Only tenants whose lowest ready position is at most `position` can have it.
         let candidates = grouped.lowest.range(..=(position, TenantId::MAX));
         candidates.map(|(_, tenant)| *tenant).find(|tenant| {
             grouped
@@ -346,12 +441,20 @@ impl TenantQueues {
 
     /// Whether a message of this group is ready.
     pub(super) fn is_ready(&self, group: &str, position: u64) -> bool {
-        let tenant = self
-            .find(group)
-            .and_then(|id| self.grouped.as_ref()?.by_id.get(&id));
-        tenant
-            .map_or(&self.ungrouped, |tenant| &tenant.ready)
-            .contains(position)
+        let Some(grouped) = self.grouped.as_ref().filter(|_| !group.is_empty()) else {
+            return self.ungrouped.contains(position);
+        };
+        let tenant = grouped
+            .by_group
+            .get(group)
+            .and_then(|id| grouped.by_id.get(id));
+        match tenant {
+            Some(tenant) => tenant.ready.contains(position),
+            None => grouped
+                .solos
+                .get(position)
+                .is_some_and(|solo| solo.name == group),
+        }
     }
 
     /// Removes every ready message up to `through`; returns them as ranges.
@@ -360,6 +463,10 @@ impl TenantQueues {
         while let Some((lowest, tenant)) = self.lowest_with_tenant()
             && lowest <= through
         {
+            if self.remove_solo(tenant, lowest) {
+                removed.push((lowest, lowest + 1));
+                continue;
+            }
             self.update_tenant(tenant, |ready, _, _| {
                 ready.unreceived.remove_through(through, &mut removed);
                 ready.requeued.remove_through(through, &mut removed);
@@ -376,7 +483,16 @@ impl TenantQueues {
     /// The lowest ready position and its tenant.
     fn lowest_with_tenant(&self) -> Option<(u64, TenantId)> {
         match &self.grouped {
-            Some(grouped) => grouped.lowest.first().copied(),
+            Some(grouped) => {
+                let solo = grouped.solos.first().map(|solo| (solo.key, solo.value));
+                grouped
+                    .lowest
+                    .first()
+                    .copied()
+                    .into_iter()
+                    .chain(solo)
+                    .min()
+            }
             None => Some((self.ungrouped.lowest()?, UNGROUPED)),
         }
     }
@@ -386,12 +502,12 @@ impl TenantQueues {
         self.lowest_with_tenant().map(|(position, _)| position)
     }
 
-    /// Up to `max` ready positions, sorted. They are collected tenant by tenant, so they are not necessarily the
-    /// lowest.
+    /// Up to `max` ready positions, sorted. They are not necessarily the lowest.
     pub(super) fn peek(&self, max: usize) -> Vec<u64> {
-        let grouped = self.grouped.iter().flat_map(|t| t.by_id.values());
-        let all = std::iter::once(&self.ungrouped).chain(grouped.map(|tenant| &tenant.ready));
-        let mut positions: Vec<u64> = all.flat_map(ReadyMessages::positions).take(max).collect();
+        if self.grouped.is_some() {
+            return self.ready_from(0, max).into_keys().collect();
+        }
+        let mut positions: Vec<u64> = self.ungrouped.positions().take(max).collect();
         positions.sort_unstable();
         positions
     }
@@ -404,6 +520,12 @@ impl TenantQueues {
             self.ungrouped.collect_lowest_from(from, max, &mut found);
             return found;
         };
+        let solos = grouped.solos.iter_from(from);
+        merge_lowest(
+            solos.map(|solo| (solo.key, ReceiveHistory::default())),
+            max,
+            &mut found,
+        );
         for (lowest, tenant) in &grouped.lowest {
             let last = found.last_key_value().map(|(position, _)| *position);
             if found.len() >= max && last.is_none_or(|last| last < *lowest) {
@@ -444,5 +566,19 @@ impl TenantQueues {
         if let Some(grouped) = &mut self.grouped {
             grouped.tenant_by_requeued.remove(&position);
         }
+    }
+}
+
+impl Measure for TenantQueues {
+    fn size(&self) -> StateSize {
+        let Self {
+            ungrouped_in_flight: _,
+            ready: _,
+            last_id: _,
+            rank_allocator: _,
+            ungrouped,
+            grouped,
+        } = self;
+        ungrouped.size() + grouped.iter().map(|grouped| grouped.size()).sum()
     }
 }

@@ -8,6 +8,7 @@
 
 mod condition;
 mod feed;
+mod index;
 mod key;
 mod path;
 mod read;
@@ -26,13 +27,18 @@ use crate::blobs::Blobs;
 use crate::proto::{
     IndexConfig, ItemWrite, KeySchema, Returned, TableConfig, WriteResult, WriteStatus, item_write,
 };
+use crate::size::{Measure, SHARED_BYTES, StateSize, allocation};
 use crate::snapshot::TrackedMap;
 use condition::Condition;
 pub(crate) use feed::FEED_RETENTION_HOURS;
+use index::IndexEntries;
 use key::Key;
 
 pub(crate) use rows::{SECTION_TABLE, SECTION_TABLE_ROWS};
 pub(crate) use transactions::{TokenStatus, Transactions};
+
+/// The number of rows from which the memory of a new index is estimated.
+const INDEX_SAMPLE_ROWS: usize = 512;
 
 /// The state of one table.
 pub(crate) struct Table {
@@ -40,8 +46,10 @@ pub(crate) struct Table {
     /// Empty unless the table is a blob store.
     pub(crate) blobs: Blobs,
     rows: TrackedMap<Key, Row>,
-    /// One map from index key to row key for each index, in the order of the configuration.
-    indexes: Vec<BTreeMap<Key, Key>>,
+    /// The memory that the keys and values of `rows` own.
+    row_bytes: u64,
+    /// In the order of the configuration.
+    indexes: Vec<IndexEntries>,
     /// The total size of the items, as DynamoDB counts it.
     bytes: u64,
     /// The writes since this replica loaded the table. It differs between replicas, so no command may depend on it.
@@ -59,7 +67,8 @@ struct Row {
 impl Row {
     fn new(item: &Item) -> Self {
         Self {
-            item: encode_item(item),
+            // The copy has no spare capacity.
+            item: Bytes::copy_from_slice(&encode_item(item)),
             size: u32::try_from(item_size(item)).unwrap_or(u32::MAX),
         }
     }
@@ -134,6 +143,7 @@ impl Table {
             },
             blobs: Blobs::new(ResourceId(config.table)),
             rows: TrackedMap::default(),
+            row_bytes: 0,
             indexes: Vec::new(),
             bytes: 0,
             local_writes: 0,
@@ -150,7 +160,7 @@ impl Table {
     }
 
     fn apply_config(&mut self, config: TableConfig) {
-        let mut old_indexes: BTreeMap<String, (IndexConfig, BTreeMap<Key, Key>)> = BTreeMap::new();
+        let mut old_indexes: BTreeMap<String, (IndexConfig, IndexEntries)> = BTreeMap::new();
         let before = std::mem::take(&mut self.config.indexes);
         for (config, entries) in before.into_iter().zip(std::mem::take(&mut self.indexes)) {
             old_indexes.insert(config.name.clone(), (config, entries));
@@ -158,7 +168,7 @@ impl Table {
         for index in &config.indexes {
             let entries = match old_indexes.remove(&index.name) {
                 Some((before, entries)) if before.key == index.key => entries,
-                _ => self.build_index(index),
+                _ => build_index(index, self.rows.iter()),
             };
             self.indexes.push(entries);
         }
@@ -168,13 +178,11 @@ impl Table {
         };
     }
 
-    /// Builds the entries of an index from all rows.
-    fn build_index(&self, index: &IndexConfig) -> BTreeMap<Key, Key> {
-        let entries = self.rows.iter().filter_map(|(key, row)| {
-            let entry = index_entry_key(index, &row.read(), key)?;
-            Some((entry.into(), key.clone()))
-        });
-        entries.collect()
+    /// Estimates the memory of a new index from rows that are spread evenly over the table.
+    pub(crate) fn index_memory(&self, index: &IndexConfig) -> u64 {
+        let step = self.rows.len().div_ceil(INDEX_SAMPLE_ROWS).max(1);
+        let sample = build_index(index, self.rows.iter().step_by(step));
+        sample.size().memory * step as u64
     }
 
     fn schema(&self) -> KeySchema {
@@ -285,42 +293,72 @@ impl Table {
             return;
         }
         self.local_writes += 1;
-        let row_key: Key = change.key.into();
         let has_indexes = !self.indexes.is_empty();
         let indexed = |row: &Option<Row>| row.as_ref().filter(|_| has_indexes).map(Row::read);
         if let Some(before) = &indexed(&change.before) {
             for (index, entries) in self.config.indexes.iter().zip(&mut self.indexes) {
-                if let Some(entry) = index_entry_key(index, before, &row_key) {
-                    entries.remove(&*entry);
-                }
+                entries.remove(index, before, &change.key);
             }
         }
-        let row = change.after;
-        self.bytes += row.as_ref().map_or(0, |row| u64::from(row.size));
-        if let Some(after) = &indexed(&row) {
-            for (index, entries) in self.config.indexes.iter().zip(&mut self.indexes) {
-                if let Some(entry) = index_entry_key(index, after, &row_key) {
-                    entries.insert(entry.into(), row_key.clone());
-                }
-            }
+        if let Some(after) = &indexed(&change.after) {
+            self.add_to_indexes(after, &change.key);
         }
-        let replaced = match row {
-            Some(row) => self.rows.insert(row_key, row),
-            None => self.rows.remove(&*row_key),
-        };
-        self.bytes -= replaced.map_or(0, |row| u64::from(row.size));
+        self.replace_row(&change.key, change.after);
     }
+
+    fn add_to_indexes(&mut self, item: &Item, row_key: &[u8]) {
+        for (index, entries) in self.config.indexes.iter().zip(&mut self.indexes) {
+            entries.insert(index, item, row_key);
+        }
+    }
+
+    /// Sets or removes a row, and returns whether there was one.
+    fn replace_row(&mut self, key: &[u8], row: Option<Row>) -> bool {
+        let memory = |row: &Row| allocation(key.len()) + allocation(row.item.len()) + SHARED_BYTES;
+        let replaced = match row {
+            Some(row) => {
+                self.bytes += u64::from(row.size);
+                self.row_bytes += memory(&row);
+                self.rows.insert(key.into(), row)
+            }
+            None => self.rows.remove(key),
+        };
+        if let Some(replaced) = &replaced {
+            self.bytes -= u64::from(replaced.size);
+            self.row_bytes -= memory(replaced);
+        }
+        replaced.is_some()
+    }
+}
+
+impl Measure for Table {
+    fn size(&self) -> StateSize {
+        let Self {
+            config: _,
+            bytes: _,
+            local_writes: _,
+            blobs,
+            rows,
+            row_bytes,
+            indexes,
+        } = self;
+        blobs.size() + rows.size_with_contents(*row_bytes) + indexes.iter().map(Measure::size).sum()
+    }
+}
+
+fn build_index<'a>(
+    index: &IndexConfig,
+    rows: impl Iterator<Item = (&'a Key, &'a Row)>,
+) -> IndexEntries {
+    let mut entries = IndexEntries::default();
+    for (key, row) in rows {
+        entries.insert(index, &row.read(), key);
+    }
+    entries
 }
 
 fn index_error_detail(index: &IndexConfig, attribute: &str) -> String {
     format!("{}/{attribute}", index.name)
-}
-
-/// The key of an item's entry in an index; `None` if the item lacks one of the index's key attributes.
-fn index_entry_key(index: &IndexConfig, item: &Item, row: &[u8]) -> Option<Vec<u8>> {
-    let mut entry = key::encode_key(index.key.as_ref()?, item)?;
-    entry.extend(row);
-    Some(entry)
 }
 
 /// The attributes that the write requested as its return values.

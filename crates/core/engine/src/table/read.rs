@@ -7,8 +7,7 @@ use levada_types::attribute::{decode_item, encode_item, item_size};
 use levada_types::{AttributeValue, Item};
 
 use super::condition::Condition;
-use super::key::{self, Key};
-use super::{Row, Table, path};
+use super::{Row, Table, key, path};
 use crate::proto::{
     FoundItem, IndexConfig, ItemRead, KeySchema, Projection, QueryTable, RangeCondition, RangeTest,
     TablePage,
@@ -64,7 +63,7 @@ impl Table {
                 let row = key::encode_key(&table_schema, &after)?;
                 match index {
                     None => Some(row),
-                    Some((config, _)) => super::index_entry_key(config, &after, &row),
+                    Some((config, _)) => super::index::entry_key(config, &after, &row),
                 }
             });
         let Some(bounds) = remaining_bounds(key_range, after, query.backward) else {
@@ -81,17 +80,11 @@ impl Table {
                 page.fill(rows, query.backward);
             }
             Some((_, entries)) => {
-                let rows = entries
-                    .range::<[u8], _>(bounds)
-                    .filter_map(|(_, key)| self.row(key));
+                let rows = entries.rows_in(bounds).filter_map(|key| self.rows.get(key));
                 page.fill(rows, query.backward);
             }
         }
         page.page
-    }
-
-    fn row(&self, key: &Key) -> Option<&Row> {
-        self.rows.get(key)
     }
 }
 

@@ -3,7 +3,7 @@
 
 use levada_types::attribute::decode_item;
 
-use super::{Row, Table, index_entry_key, key};
+use super::{Row, Table, key};
 use crate::snapshot::{Reader, RestoreError, Rows, list_of_bytes, single};
 
 /// The section tags in the keys of a table's snapshot rows. They differ from the tags of queues and shards.
@@ -28,15 +28,8 @@ impl Table {
         while !reader.is_empty() {
             let item = decode_item(reader.bytes()?).map_err(|_| INVALID_ROW)?;
             let row_key = key::encode_key(&self.schema(), &item).ok_or(INVALID_ROW)?;
-            for (index, entries) in self.config.indexes.iter().zip(&mut self.indexes) {
-                if let Some(entry) = index_entry_key(index, &item, &row_key) {
-                    entries.insert(entry.into(), row_key.clone().into());
-                }
-            }
-            let row = Row::new(&item);
-            self.bytes += u64::from(row.size);
-            let before = self.rows.insert(row_key.into(), row);
-            if before.is_some() {
+            self.add_to_indexes(&item, &row_key);
+            if self.replace_row(&row_key, Some(Row::new(&item))) {
                 return Err(INVALID_ROW);
             }
         }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use levada_types::Timestamp;
 use levada_types::limits::TRANSACTION_TOKEN_MS;
 
+use crate::size::{Measure, SHARED_BYTES, StateSize, allocation};
 use crate::snapshot::{Reader, RestoreError, Rows, Table, TrackedMap};
 
 /// Maximum number of stored tokens. Beyond it, the oldest is evicted.
@@ -53,7 +54,9 @@ impl Transactions {
     }
 
     /// Records a completed transaction.
-    pub(crate) fn record_token(&mut self, at: Timestamp, token: Bytes, fingerprint: Bytes) {
+    pub(crate) fn record_token(&mut self, at: Timestamp, token: &[u8], fingerprint: &[u8]) {
+        // Slices of the command would keep its whole log entry in memory.
+        let [token, fingerprint] = [token, fingerprint].map(Bytes::copy_from_slice);
         if let Some((before, _)) = self.by_token.insert(token.clone(), (at, fingerprint)) {
             self.by_time.remove(&(before, token.clone()));
         }
@@ -77,9 +80,17 @@ impl Transactions {
     pub(crate) fn load(&mut self, token: &[u8], value: &[u8]) -> Result<(), RestoreError> {
         let mut r = Reader::new(value, "transaction");
         let at = r.time()?;
-        let fingerprint = Bytes::copy_from_slice(r.bytes()?);
-        self.record_token(at, Bytes::copy_from_slice(token), fingerprint);
+        self.record_token(at, token, r.bytes()?);
         Ok(())
+    }
+}
+
+impl Measure for Transactions {
+    fn size(&self) -> StateSize {
+        let Self { by_token, by_time } = self;
+        by_token.size()
+            + by_time.size()
+            + StateSize::of_memory(by_token.len() as u64 * (2 * allocation(16) + SHARED_BYTES))
     }
 }
 
@@ -93,7 +104,7 @@ mod tests {
         let (token, one, two) = (Bytes::from("t"), Bytes::from("1"), Bytes::from("2"));
         let mut known = Transactions::default();
         assert_eq!(known.lookup(&token, &one), TokenStatus::Unknown);
-        known.record_token(t(5), token.clone(), one.clone());
+        known.record_token(t(5), &token, &one);
         assert_eq!(known.lookup(&token, &one), TokenStatus::SameRequest);
         assert_eq!(known.lookup(&token, &two), TokenStatus::OtherRequest);
         known.advance_time(t(5 + TRANSACTION_TOKEN_MS - 1));

@@ -10,6 +10,7 @@ use bytes::Bytes;
 use levada_types::{PartitionId, ResourceId, Timestamp};
 
 use crate::proto::{CompleteDeletion, TieredObject};
+use crate::size::{Measure, StateSize};
 use crate::snapshot::{RestoreError, Rows, Table, TrackedMap, key_field, single};
 use pages::{ObjectIndex, Page};
 
@@ -161,6 +162,24 @@ impl Deletions {
         let page = Page::decode(partition, ResourceId(number(16)?), value)?;
         self.push(Timestamp::from_millis(number(0)?), page);
         Ok(())
+    }
+}
+
+impl Measure for Deletions {
+    fn size(&self) -> StateSize {
+        // Most pages of deletions have only a few entries.
+        self.0.size_with_contents(self.0.len() as u64 * 256)
+    }
+}
+
+impl Measure for ShardTier {
+    fn size(&self) -> StateSize {
+        let Self {
+            key: _,
+            pending: _,
+            objects,
+        } = self;
+        objects.size()
     }
 }
 

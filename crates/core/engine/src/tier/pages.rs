@@ -13,6 +13,7 @@ use bytes::{Buf as _, BufMut as _, Bytes};
 use levada_types::{PartitionId, ResourceId};
 
 use crate::proto::TieredObject;
+use crate::size::{Measure, StateSize};
 use crate::snapshot::RestoreError;
 
 const ENTRY_BYTES: usize = 41;
@@ -192,5 +193,16 @@ impl ObjectIndex {
         self.count -= removed.len() as u64;
         self.bytes -= removed.object_bytes();
         Some(removed)
+    }
+}
+
+impl Measure for ObjectIndex {
+    fn size(&self) -> StateSize {
+        let Self {
+            bytes: _,
+            pages,
+            count,
+        } = self;
+        pages.size() + StateSize::of_memory(count * ENTRY_BYTES as u64)
     }
 }

@@ -298,6 +298,7 @@ impl World {
             messages_max: request.max as u32,
             visibility_timeout_ms: request.visibility_ms,
             attempt: attempt.into(),
+            conserves_memory: false,
         };
         let outcome = self.apply(index, command::Kind::Receive(receive));
         let outcome::Kind::Receive(received) = outcome else {

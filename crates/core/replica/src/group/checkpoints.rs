@@ -46,6 +46,11 @@ impl Group {
             .await
     }
 
+    /// What this replica counts against the node's memory.
+    pub fn memory_usage(&self) -> levada_capacity::StateUsage {
+        self.applied.memory_usage()
+    }
+
     /// Why the last checkpoint of this replica has failed, if it has.
     pub fn checkpoint_failure(&self) -> Option<String> {
         self.applied.checkpoint_failure().clone()

@@ -7,6 +7,7 @@ use std::io;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard, OnceLock, PoisonError};
 
+use levada_capacity::MemoryPool;
 use levada_engine::{Partition, RestoreError};
 use levada_storage::checkpoint::{CheckpointError, CheckpointMeta, CheckpointStore};
 use levada_storage::log::LogStore;
@@ -14,6 +15,7 @@ use levada_types::PartitionId;
 use levada_types::rows::{Changes, Row};
 use prost::Message as _;
 
+use super::memory::load_within_limit;
 use super::{AppliedState, State, block_id};
 use crate::codec::{self, LogId, RaftMembership};
 use crate::proto;
@@ -33,20 +35,22 @@ pub struct LoadedCheckpoint {
 }
 
 /// Loads a partition's checkpoint. Returns `None` if the whole log must be replayed, because the partition has no intact
-/// checkpoint. Fails with `InvalidData` if the log does not reach back that far. Blocks the thread.
+/// checkpoint. Fails with `InvalidData` if the log does not reach back that far, and with `OutOfMemory` if the
+/// partition does not fit. Blocks the thread.
 pub fn load_checkpoint(
     checkpoints: &CheckpointStore,
     log: &LogStore,
     id: PartitionId,
+    memory: &MemoryPool,
 ) -> io::Result<Option<LoadedCheckpoint>> {
     let floor = log.floor(id);
     let found = checkpoints.get_for_log(id, floor).and_then(|found| {
         let Some(checkpoint) = found else {
             return Ok(None);
         };
-        let restored = checkpoint
-            .pages
-            .read_rows(|rows| Partition::restore(id, rows))?;
+        let restored = checkpoint.pages.read_rows(|rows| {
+            load_within_limit(memory, rows, |rows| Partition::restore(id, rows))
+        })?;
         Ok(Some((checkpoint.meta.opaque.clone(), restored)))
     });
     let (meta, restored) = match found {
@@ -70,7 +74,7 @@ pub fn load_checkpoint(
     Ok(Some(LoadedCheckpoint {
         last: meta.last.as_ref().map(codec::log_id_from_proto),
         membership: codec::stored_membership_from_proto(meta.membership)?,
-        state: restored.map_err(|error| {
+        state: restored?.map_err(|error| {
             let is_newer = matches!(error, RestoreError::Format | RestoreError::Newer(_));
             codec::load_error(!is_newer, error)
         })?,
@@ -92,6 +96,10 @@ fn checkpoint_meta(last: &LogId, membership: &RaftMembership) -> CheckpointMeta 
 impl AppliedState {
     fn capture_rows(&self, state: &mut State) -> CapturedRows {
         let base = self.checkpoints.base(self.id);
+        // Repeated changes of a row are merged, so they never take more than the whole state.
+        let size = state.partition.size();
+        state.memory.captured =
+            (state.memory.captured + size.unsaved).min(size.memory.max(size.unsaved));
         let changes = if std::mem::take(&mut state.differs_from_checkpoint) || base.is_damaged() {
             state.partition.take_all_rows()
         } else if let Some(unsaved) = &state.unsaved {
@@ -167,14 +175,24 @@ impl AppliedState {
         // A snapshot that was saved, but not installed, may be ahead of the state.
         if meta.applied_index >= self.checkpoints.base(self.id).meta.applied_index {
             let (changes, tiered) = (self.capture_rows(&mut state).changes, state.tiered.len());
+            let saved_memory = state.memory.usage().memory;
             state.origins.clear();
             drop(state);
             self.save(meta, &changes)?;
             state = self.lock();
             // If a backup has added later changes meanwhile, all of them stay. They also apply to the new checkpoint.
-            state
+            if state
                 .unsaved
-                .take_if(|unsaved| Arc::ptr_eq(unsaved, &changes));
+                .take_if(|unsaved| Arc::ptr_eq(unsaved, &changes))
+                .is_some()
+            {
+                state.memory.captured = 0;
+            }
+            let State {
+                memory, partition, ..
+            } = &mut *state;
+            memory.checkpointed = saved_memory;
+            memory.update(partition);
             let tiered: Vec<_> = state.tiered.drain(..tiered).collect();
             drop((state, tiered));
         }
@@ -200,7 +218,7 @@ impl AppliedState {
         Ok(())
     }
 
-    /// Restores a partition from the rows of a leader's snapshot, and saves them as the checkpoint. That happens before
+    /// Saves the rows of a leader's snapshot as the checkpoint, and restores a partition from them. That happens before
     /// openraft installs the snapshot, because an error during the installation ends the process. Blocks the thread.
     pub(crate) fn save_snapshot(
         &self,
@@ -209,17 +227,25 @@ impl AppliedState {
     ) -> io::Result<Partition> {
         let _saving = self.lock_saves()?;
         let save = || {
-            let partition =
-                Partition::restore(self.id, rows.iter().cloned()).map_err(io::Error::other)?;
+            let restore = |rows: &mut dyn Iterator<Item = Row>| {
+                let restored = load_within_limit(&self.host.memory, rows, |rows| {
+                    Partition::restore(self.id, rows)
+                });
+                restored?.map_err(io::Error::other)
+            };
             let last = meta
                 .last_log_id
                 .ok_or_else(|| codec::malformed("snapshot: it has no entry"))?;
             let meta = checkpoint_meta(&last, &meta.last_membership);
-            if meta.applied_index > self.checkpoints.base(self.id).meta.applied_index {
-                self.lock().differs_from_checkpoint = true;
-                self.save(meta, &Changes::new(rows, Vec::new()))?;
+            if meta.applied_index <= self.checkpoints.base(self.id).meta.applied_index {
+                return restore(&mut rows.into_iter());
             }
-            Ok(partition)
+            // The header tells whether this version can read the rows.
+            restore(&mut rows.iter().take(1).cloned())?;
+            self.lock().differs_from_checkpoint = true;
+            self.save(meta, &Changes::new(rows, Vec::new()))?;
+            // Reading the rows again saves holding them beside both the old and the new state.
+            self.checkpoints.base(self.id).pages.read_rows(restore)?
         };
         self.record_result(save())
     }

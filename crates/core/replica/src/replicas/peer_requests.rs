@@ -19,8 +19,9 @@ use crate::config::TypeConfig;
 use crate::group::{Group, ProposeError};
 use crate::incoming_snapshots::IncomingSnapshots;
 use crate::log_store::GroupLog;
+use crate::machine::memory::wait_for_disk;
 use crate::network::{self, error_code, method};
-use crate::receive_limit::ReceiveLimit;
+use crate::receive_limit::MESSAGE_DELAY_MAX;
 use crate::{codec, proto};
 
 /// How long a vote request waits for this node to detect by itself that the leader's process has exited.
@@ -90,9 +91,15 @@ impl Replicas {
                 let reply = self
                     .receive(move |incoming| incoming.add_chunk(from, partition, chunk))
                     .await?;
-                let disk = ReceiveLimit::wait_for_disk(|| self.blocks.unwritten_bytes());
-                futures::future::join(self.receive_limit.throttle_snapshot(partition, bytes), disk)
-                    .await;
+                let disk = tokio::time::timeout(
+                    MESSAGE_DELAY_MAX,
+                    wait_for_disk(self.memory(), &self.blocks),
+                );
+                let ((), _in_time) = futures::future::join(
+                    self.receive_limit.throttle_snapshot(partition, bytes),
+                    disk,
+                )
+                .await;
                 Ok(reply)
             }
             method::SNAPSHOT_END => {

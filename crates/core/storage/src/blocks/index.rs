@@ -25,6 +25,8 @@ use crate::space::Headroom;
 
 /// Memory overhead per record, in addition to its bytes.
 const RECORD_OVERHEAD_BYTES: usize = 48;
+/// A block's entries in the index, in its segment and in its log's total. B-tree nodes are at least half full.
+pub(super) const BYTES_PER_BLOCK: u64 = 2 * (size_of::<Block>() + 3 * size_of::<BlockId>()) as u64;
 
 #[derive(Default)]
 struct Block {

@@ -113,6 +113,9 @@ impl BlockError {
     }
 }
 
+/// The memory that the index needs for each block on disk.
+pub const INDEX_BYTES_PER_BLOCK: u64 = index::BYTES_PER_BLOCK;
+
 /// Options of a [`BlockStore`].
 #[derive(Clone)]
 pub struct BlockOptions {

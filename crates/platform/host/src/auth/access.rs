@@ -50,9 +50,9 @@ pub struct AccessRequest<'a> {
 
 impl Access {
     /// Date conditions are evaluated against `clock`.
-    pub fn new(clock: Clock, declared_keys: Arc<[ConditionKey]>) -> Self {
+    pub fn new(clock: Clock, declared_keys: Arc<[ConditionKey]>, cache_bytes: usize) -> Self {
         Self {
-            policies: Policies::default(),
+            policies: Policies::new(cache_bytes),
             reports: Reports::default(),
             clock,
             declared_keys,
@@ -419,7 +419,7 @@ mod tests {
             keys: &[("sns:Protocol", "sqs")],
             tags: None,
         };
-        Access::new(Clock::system(), Arc::default()).check(&caller, policy, access_request)
+        Access::new(Clock::system(), Arc::default(), 0).check(&caller, policy, access_request)
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The kinds of route. A worker names its kind to acquire memory, so this list is complete.
 
+use levada_capacity::Holder;
 use levada_types::AccountId;
 
 /// The kind of route that a worker serves.
@@ -82,4 +83,25 @@ pub struct Owner {
     pub kind: RouteKind,
     /// The route's account.
     pub account: AccountId,
+}
+
+impl From<Owner> for Holder {
+    fn from(owner: Owner) -> Self {
+        Self {
+            account: Some(owner.account),
+            tag: owner.kind as u8,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_route_kind_is_listed_at_its_index() {
+        for (index, kind) in RouteKind::ALL.into_iter().enumerate() {
+            assert_eq!(kind as usize, index);
+        }
+    }
 }

@@ -17,13 +17,13 @@ mod route;
 mod source;
 mod status;
 mod target;
-mod write_window;
 
 pub use crate::quotas::Credit;
 pub use error::{DeliveryError, DeliveryResult, ErrorKind};
 pub use kind::{Owner, RouteKind};
+pub use levada_capacity::{Buffer, Permit, WriteWindow};
 pub use loops::RECURSION;
-pub use memory::{Buffer, MemoryBudget, MemoryUsage, Permit, RouteMemory};
+pub use memory::RouteMemory;
 pub use record::{BusEvent, HttpParameters, Parameters, Record};
 pub use route::{
     AuthorizationCache, Grant, Grantee, LoopGuard, Route, Sender, TargetInfo, unqualified,
@@ -31,4 +31,3 @@ pub use route::{
 pub use source::Source;
 pub use status::{INVOCATION, RouteFailure, Status};
 pub use target::{Target, TargetKind, Write};
-pub use write_window::WriteWindow;

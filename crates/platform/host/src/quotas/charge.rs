@@ -44,7 +44,7 @@ impl Credit {
     }
 
     /// For one of several records that replace a message. It is charged in full, because a failure of another record leaves the
-    /// message in its source, but it can use the allowance for moves.
+    /// message in its source, but it can use the overdraft.
     pub const fn partial(self) -> Self {
         Self { bytes: 0, ..self }
     }
@@ -71,6 +71,7 @@ impl std::iter::Sum for Credit {
 #[derive(Debug)]
 pub(crate) struct Charge {
     ceiling: Ceiling,
+    is_move: bool,
     /// The unused credit, and the reservations for the rest.
     state: Mutex<(usize, Vec<Reservation>)>,
 }
@@ -79,10 +80,12 @@ impl Charge {
     pub(crate) fn new(owner: AccountId, credit: Credit, may_overdraw: bool) -> Self {
         let is_move = credit.account == Some(owner);
         Self {
-            ceiling: Ceiling {
-                may_overdraw,
-                is_move,
+            ceiling: if may_overdraw || is_move {
+                Ceiling::Overdraft
+            } else {
+                Ceiling::Quota
             },
+            is_move,
             state: Mutex::new((if is_move { credit.bytes } else { 0 }, Vec::new())),
         }
     }
@@ -100,7 +103,7 @@ impl Charge {
             *credit -= covered;
             bytes - covered
         };
-        if growth > 0 || !self.ceiling.is_move {
+        if growth > 0 || !self.is_move {
             let reservation = quotas.reserve_below(owner, growth, self.ceiling).await?;
             state().1.push(reservation);
         }

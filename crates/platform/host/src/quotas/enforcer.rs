@@ -134,7 +134,7 @@ impl Quotas {
         match configured {
             Some(Limit::Max(limit)) => Some(limit),
             Some(Limit::Unlimited) => None,
-            None => Some(self.0.broker.built_in_metadata_quota()),
+            None => Some(levada_types::limits::METADATA_BYTES_DEFAULT),
         }
     }
 

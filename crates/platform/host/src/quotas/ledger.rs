@@ -26,30 +26,21 @@ const PEER_SILENCE_MAX: Duration = Duration::from_secs(5);
 const THROTTLED_WINDOW: Duration = Duration::from_secs(60);
 /// Writes stop waiting for partitions of unknown size if their number does not change for this long.
 const UNKNOWN_WAIT_MAX: Duration = Duration::from_secs(10);
-/// Deliveries can exceed a storage quota by the quota's size, and at least by this amount.
-const OVERDRAFT_BYTES_MIN: u64 = 1024 * 1024;
-/// A move that enlarges a record can exceed its limit by this fraction of the quota, so that a full account can drain through it.
-const MOVE_ALLOWANCE_DIVISOR: u64 = 16;
 
-/// The usage at which a delivery is rejected. The default is the storage quota.
+/// The usage at which a delivery is rejected.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Ceiling {
-    /// Adds the overdraft.
-    pub(super) may_overdraw: bool,
-    /// Adds the allowance for moves.
-    pub(super) is_move: bool,
+pub(super) enum Ceiling {
+    #[default]
+    Quota,
+    Overdraft,
 }
 
 impl Ceiling {
-    const OVERDRAFT: Self = Self {
-        may_overdraw: true,
-        is_move: false,
-    };
-
     fn for_quota(self, quota: u64) -> u64 {
-        let overdraft = u64::from(self.may_overdraw) * quota.max(OVERDRAFT_BYTES_MIN);
-        let allowance = u64::from(self.is_move) * (quota / MOVE_ALLOWANCE_DIVISOR);
-        quota.saturating_add(overdraft).saturating_add(allowance)
+        match self {
+            Self::Quota => quota,
+            Self::Overdraft => levada_types::limits::overdraft_limit(quota),
+        }
     }
 }
 
@@ -324,7 +315,7 @@ impl Ledger {
     }
 
     pub(super) fn accepts_delivery(&self, account: AccountId) -> bool {
-        self.fits(account, 0, Ceiling::OVERDRAFT)
+        self.fits(account, 0, Ceiling::Overdraft)
     }
 
     /// Whether the measured usage and `bytes` are below the ceiling.
@@ -348,7 +339,7 @@ impl Ledger {
             || self.fits(
                 account,
                 self.unmeasured(account) + bytes,
-                Ceiling::OVERDRAFT,
+                Ceiling::Overdraft,
             );
         if fits {
             *self.reserved.entry(account).or_default() += bytes;

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use levada_outbound::FairSemaphore;
+use levada_capacity::FairSemaphore;
 use tokio::sync::watch;
 use tokio::time::Instant;
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use levada_outbound::FairPermit;
+use levada_capacity::Permit;
 use levada_types::boxed;
 use levada_types::limits::RECEIVE_MESSAGES_MAX;
 use levada_wire::message::MessageAttributeValue;
@@ -99,7 +99,7 @@ impl Drop for Overdue<'_> {
 
 /// A permit for one receive.
 pub struct ReceiveSlot {
-    _permit: FairPermit,
+    _permit: Permit,
     max: usize,
     /// Whether the window reduced `max`.
     was_reduced: bool,

@@ -12,8 +12,6 @@ use super::segment::StepLog;
 use super::step::Step;
 use super::{listing, search};
 
-/// The memory of a node's history.
-pub(super) const HISTORY_BYTES_MAX: usize = 40 << 20;
 /// Accounts with a history on one node. A further account replaces the one that has been idle the longest.
 const ACCOUNTS_MAX: usize = 4_096;
 /// The older steps of failed traces can use one of this many parts of their account's memory.
@@ -168,6 +166,8 @@ mod tests {
 
     use super::*;
     use crate::trace::{Selection, Span};
+
+    const HISTORY_BYTES_MAX: usize = 40 << 20;
 
     fn traced(trace: u128, span: u64, kind: StepKind) -> Step {
         let trace = trace.to_be_bytes();

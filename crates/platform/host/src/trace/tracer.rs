@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::header;
-use super::history::{HISTORY_BYTES_MAX, History};
+use super::history::History;
 use super::mismatches::WorkAllowance;
 use super::polls::Polls;
 use super::query::{Found, Query};
@@ -43,7 +43,7 @@ impl Tracer {
         Self {
             broker: broker.clone(),
             settings: SettingsCache::new(default_rate),
-            history: History::new(HISTORY_BYTES_MAX),
+            history: History::new(broker.memory().allowance(levada_capacity::Cache::Traces)),
             allowance: WorkAllowance::default(),
             polls: Polls::default(),
             started: Instant::now(),

@@ -7,12 +7,14 @@ use std::task::Poll;
 use bytes::{Bytes, BytesMut};
 use http::request::Parts;
 use http_body_util::BodyExt as _;
-use hyper::body::{Body, Incoming};
+use hyper::body::{Body, Frame, Incoming};
+use levada_capacity::{Permit, Work};
 use levada_wire::ApiRoute;
-use tokio::sync::{Mutex, SemaphorePermit};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
 
-use crate::limits::{BODY_READ_MAX, BODY_RESERVE_BYTES_MAX, LINGER_MAX};
-use crate::web::memory::{Full, RequestBudget, Share, reserve_working};
+use crate::limits::{BODY_READ_MAX, BODY_RESERVATION_MAX, BODY_RESERVE_BYTES_MAX, LINGER_MAX};
+use crate::web::memory::{Full, RequestBudget, Share};
 
 /// Why a body could not be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,8 +43,8 @@ pub struct Collected {
     _share: Option<Share>,
 }
 
-/// Reads a whole body of at most `bytes_max` bytes. A body with a larger `Content-Length` is not read at all. Otherwise
-/// the declared length is not charged: bytes count against the budget as they arrive.
+/// Reads a whole body of at most `bytes_max` bytes. A body with a larger `Content-Length` is not read at all. A large one
+/// is not read until there is memory for it, except with HTTP/2, where it would hold up the other streams.
 pub async fn collect(
     mut body: Incoming,
     budget: RequestBudget<'_>,
@@ -60,6 +62,12 @@ pub async fn collect(
         return Err(BodyError::TooLong);
     }
     let mut counted = Counted::new(budget);
+    if let Some(bytes) = content_length.filter(|bytes| !budget.is_small(*bytes) && !budget.is_h2())
+    {
+        counted.share = Some(Box::pin(budget.wait(bytes)).await?);
+        (counted.bytes, counted.reserved_until) =
+            (bytes, Some(Instant::now() + BODY_RESERVATION_MAX));
+    }
     let first = match try_first_frame(&mut body).await? {
         Some(bytes) if content_length == Some(bytes.len()) => {
             counted.grow_to(bytes.len())?;
@@ -87,7 +95,7 @@ pub async fn collect_call(
     body: Incoming,
     budget: RequestBudget<'_>,
     bytes_max: usize,
-) -> Result<(Collected, Option<SemaphorePermit<'static>>), BodyError> {
+) -> Result<(Collected, Option<Permit>), BodyError> {
     let body = collect(body, budget, bytes_max).await?;
     let bytes = if head.headers.contains_key(http::header::CONTENT_ENCODING) {
         // A few kilobytes can expand to megabytes. Other tasks run between such bodies, so a burst cannot occupy every thread.
@@ -98,7 +106,7 @@ pub async fn collect_call(
     } else {
         route.working_bytes(head, &body.bytes)
     };
-    let reserved = reserve_working(bytes).await?;
+    let reserved = budget.reserve(Work::Requests, bytes).await?;
     Ok((body, reserved))
 }
 
@@ -113,6 +121,8 @@ struct Counted<'a> {
     budget: RequestBudget<'a>,
     share: Option<Share>,
     bytes: usize,
+    /// Set while `bytes` is the declared length.
+    reserved_until: Option<Instant>,
 }
 
 impl<'a> Counted<'a> {
@@ -121,12 +131,13 @@ impl<'a> Counted<'a> {
             budget,
             share: None,
             bytes: 0,
+            reserved_until: None,
         }
     }
 
     /// Raises the charge to a total of `bytes`.
     fn grow_to(&mut self, bytes: usize) -> Result<(), Full> {
-        if self.budget.is_small(bytes) || bytes == self.bytes {
+        if self.budget.is_small(bytes) || bytes <= self.bytes {
             return Ok(());
         }
         let more = self.budget.take(bytes - self.bytes)?;
@@ -136,6 +147,22 @@ impl<'a> Counted<'a> {
             None => self.share = Some(more),
         }
         Ok(())
+    }
+
+    /// Waits for the next frame of a body of which `arrived` bytes have been read.
+    async fn next_frame(
+        &mut self,
+        body: &mut Incoming,
+        arrived: usize,
+    ) -> Option<hyper::Result<Frame<Bytes>>> {
+        if let Some(until) = self.reserved_until {
+            if let Ok(frame) = tokio::time::timeout_at(until, body.frame()).await {
+                return frame;
+            }
+            (self.share, self.bytes, self.reserved_until) =
+                (Some(self.budget.charge(arrived)), arrived, None);
+        }
+        body.frame().await
     }
 }
 
@@ -164,7 +191,7 @@ async fn read(
     counted.grow_to(first.len())?;
     bytes.extend_from_slice(&first);
     drop(first);
-    while let Some(frame) = body.frame().await {
+    while let Some(frame) = counted.next_frame(&mut body, bytes.len()).await {
         let Ok(data) = frame.map_err(|_| BodyError::Incomplete)?.into_data() else {
             continue;
         };

@@ -71,7 +71,7 @@ impl InternalQueue<'_> {
             ..CreateQueue::default()
         };
         match broker
-            .with_quota_mode(QuotaMode::Reserve)
+            .with_quota_mode(QuotaMode::Exempt)
             .queues()
             .create(request)
             .await?

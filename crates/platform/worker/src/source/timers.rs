@@ -12,10 +12,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{join, join_all};
 use levada_broker::{BlobStore, Broker, CatalogChanges, RouteError, RowKey};
+use levada_capacity::FairSemaphore;
 use levada_engine::partition_of_group;
 use levada_engine::proto::{Blob, BlobCondition, BlobWrite, ListBlobs};
 use levada_host::Host;
-use levada_host::delivery::{Buffer, MemoryBudget, RouteKind};
+use levada_host::delivery::{Buffer, RouteKind};
 use levada_types::{AccountId, Region, boxed};
 use tokio::time::sleep;
 
@@ -207,7 +208,7 @@ pub async fn run_timers<H: TimerHandler>(host: &Host, handler: H) -> Infallible 
 }
 
 /// One worker for each store, by its ID.
-struct Stores<H>(Broker, H, MemoryBudget);
+struct Stores<H>(Broker, H, FairSemaphore);
 
 impl<H: TimerHandler> Routes for Stores<H> {
     type Key = u64;
@@ -253,7 +254,7 @@ impl<H: TimerHandler> Routes for Stores<H> {
 
 struct StoreWorker<H> {
     broker: Broker,
-    memory: MemoryBudget,
+    memory: FairSemaphore,
     handler: H,
     store: BlobStore,
     region: Region,

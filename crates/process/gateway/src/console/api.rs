@@ -224,7 +224,7 @@ impl<'a> ConsoleApi<'a> {
         let body = Bytes::from(request.to_string());
         let budget = self
             .connection
-            .response_budget(&self.gateway.process.responses, self.is_h2);
+            .response_budget(&self.gateway.process.memory, self.is_h2);
         let called = api_call::for_console(
             self.gateway,
             (&head, &body),

@@ -162,7 +162,7 @@ pub(crate) async fn handle(
             None,
         )),
     };
-    let budget = connection.body_budget(&gateway.process.bodies, is_h2);
+    let budget = connection.body_budget(&gateway.process.memory, is_h2);
     let longest = if found.is_ok() {
         BODY_BYTES_MAX
     } else {

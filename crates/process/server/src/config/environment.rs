@@ -115,6 +115,11 @@ pub(super) fn overlay(
         &mut file.pause_workers,
         values::flag,
     )?;
+    of.set(
+        "LEVADA_MEMORY_LIMIT",
+        &mut file.memory_limit,
+        values::memory_limit,
+    )?;
     let zones = &mut file.time_zone_dir;
     of.set("LEVADA_TIME_ZONE_DIR", zones, values::path)?;
     of.set(

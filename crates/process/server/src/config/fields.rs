@@ -149,6 +149,10 @@ pub(super) fn within<'de, D: Deserializer<'de>>(
     }
 }
 
+pub(super) fn memory_limit<'de, D: Deserializer<'de>>(d: D) -> Result<Option<u64>, D::Error> {
+    super::tiering::parsed(d, values::memory_limit)
+}
+
 pub(super) fn partitions<'de, D: Deserializer<'de>>(d: D) -> Result<Option<u32>, D::Error> {
     within(d, 1, PARTITIONS_MAX)
 }

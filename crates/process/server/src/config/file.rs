@@ -25,6 +25,8 @@ pub(super) struct File {
     pub(super) partitions: Option<u32>,
     #[serde(deserialize_with = "fields::auth")]
     pub(super) auth: Option<AuthMode>,
+    #[serde(deserialize_with = "fields::memory_limit")]
+    pub(super) memory_limit: Option<u64>,
     pub(super) pause_workers: Option<bool>,
     #[serde(deserialize_with = "fields::path")]
     pub(super) time_zone_dir: Option<PathBuf>,

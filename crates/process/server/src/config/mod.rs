@@ -125,6 +125,8 @@ pub struct Config {
     pub audit_file: Option<PathBuf>,
     /// The stream that receives the audit log.
     pub audit_stream: Option<String>,
+    /// The memory that the node may use, if that is less than its cgroup or the machine has.
+    pub memory_limit: Option<u64>,
     /// Service workers do not run, so that an operator can remove a resource that makes them fail.
     pub pause_workers: bool,
     /// Where the time zone database comes from.
@@ -365,6 +367,7 @@ fn complete(
         download_sdks: file.download_sdks.unwrap_or(true),
         function_sandbox: sandbox_mode(file.function_sandbox.as_deref())?,
         dev: file.dev.into(),
+        memory_limit: file.memory_limit,
         pause_workers: file.pause_workers.unwrap_or(false),
         console: Console {
             enabled: file.console.enabled.unwrap_or(true),

@@ -193,7 +193,7 @@ fn cache_size(text: &str) -> ParseResult<u64> {
 }
 
 /// Parses a TOML string or number like the value of a variable.
-fn parsed<'de, D: Deserializer<'de>, T>(
+pub(super) fn parsed<'de, D: Deserializer<'de>, T>(
     d: D,
     parse: impl Fn(&str) -> ParseResult<T>,
 ) -> Result<Option<T>, D::Error> {

@@ -161,3 +161,14 @@ pub(super) fn log_format(text: &str) -> ParseResult<LogFormat> {
 fn expected<T>(what: impl Display) -> ParseResult<T> {
     Err(what.to_string())
 }
+
+pub(super) fn memory_limit(text: &str) -> ParseResult<u64> {
+    let bytes = parse_size::parse_size(text.trim()).ok();
+    let bytes = bytes.filter(|bytes| *bytes >= levada_capacity::MEMORY_LIMIT_MIN);
+    bytes.ok_or_else(|| {
+        format!(
+            "a size of at least {}MiB, such as 2GiB",
+            levada_capacity::MEMORY_LIMIT_MIN >> 20
+        )
+    })
+}

@@ -4,7 +4,7 @@ use super::tests::load;
 
 /// For each setting: the file's preceding text, the key with its value, the variable, and the variable's value.
 #[rustfmt::skip]
-const SETTINGS: [(&str, &str, &str, &str); 55] = [
+const SETTINGS: [(&str, &str, &str, &str); 56] = [
     ("", "data_dir = 'd'", "LEVADA_DATA_DIR", "d"),
     ("", "account = '000000000042'", "LEVADA_ACCOUNT", "000000000042"),
     ("", "region = 'eu-west-1'", "LEVADA_REGION", " eu-west-1 "),
@@ -54,6 +54,7 @@ const SETTINGS: [(&str, &str, &str, &str); 55] = [
     ("", "template = 't'", "LEVADA_TEMPLATE", "t"),
     ("", "run_functions = true", "LEVADA_RUN_FUNCTIONS", "1"),
     ("", "download_sdks = false", "LEVADA_DOWNLOAD_SDKS", "0"),
+    ("", "memory_limit = '2GiB'", "LEVADA_MEMORY_LIMIT", "2 gib"),
     ("", "pause_workers = true", "LEVADA_PAUSE_WORKERS", "1"),
     ("[console]", "enabled = false", "LEVADA_CONSOLE_ENABLED", "no"),
     ("[console]", "changes = true", "LEVADA_CONSOLE_CHANGES", "on"),

@@ -126,7 +126,7 @@ fn check_member(member: &MemberReport, report: &Report, status: &Status) -> Vec<
             "{node} at {address} is not responding: {error}. Check its process and its log; if its disk is lost, run `levada cluster replace {node}`"
         ))];
     };
-    let mut findings = vec![check_free_space(health.disk_free_bytes, node)];
+    let mut findings = vec![check_free_space(usable_free_bytes(health), node)];
     findings.extend(member_health::findings(node, health, status));
     let ahead = health.clock_ahead_ms;
     // The clock can't be measured more exactly than the time that the request took.
@@ -247,6 +247,16 @@ fn change(status: &Status, report: Option<&Report>) -> Option<Finding> {
     Some(Finding::warning(format!(
         "replica placement is incomplete: {unfinished}; wait for it to finish before you stop or change another node"
     )))
+}
+
+/// A node also counts as full while its next checkpoints would use up the free space.
+fn usable_free_bytes(health: &levada_admin_model::report::Health) -> u64 {
+    match &health.capacity {
+        Some(capacity) if capacity.disk_level != "normal" => health
+            .disk_free_bytes
+            .min(levada_node::FREE_SPACE_RESERVE_BYTES - 1),
+        _ => health.disk_free_bytes,
+    }
 }
 
 #[cfg(test)]

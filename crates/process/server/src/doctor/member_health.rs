@@ -39,6 +39,9 @@ pub(super) fn findings(node: &str, health: &Health, status: &Status) -> Vec<Find
     }
     findings.extend(health.diverged_data.iter().map(|data| diverged(node, data)));
     findings.extend(memory_waits(node, health));
+    if let Some(capacity) = &health.capacity {
+        findings.extend(super::memory::finding(node, capacity));
+    }
     findings
 }
 

@@ -14,9 +14,10 @@ use crate::shapes::ErrorKind::{
     InvalidParameterCombination, InvalidParameterValue, MissingRequiredParameter,
 };
 use crate::shapes::{
-    Datapoint, DimensionFilter, GetMetricStatisticsInput, GetMetricStatisticsOutput,
-    ListMetricsInput, ListMetricsOutput, Metric, StandardUnit, Statistic,
+    Datapoint, GetMetricStatisticsInput, GetMetricStatisticsOutput, ListMetricsInput,
+    ListMetricsOutput, Metric, StandardUnit, Statistic,
 };
+use crate::store::rpc::{DimensionFilter, List, SeriesName};
 use crate::store::{Metrics, RangeQuery};
 
 /// Metrics per page of `ListMetrics`.
@@ -31,26 +32,62 @@ pub(super) async fn list(
     input: ListMetricsInput,
 ) -> Result<ListMetricsOutput, Failure> {
     call.authorize("*")?;
+    let (account, region) = (
+        call.caller.account.to_string(),
+        call.caller.region.to_string(),
+    );
     let after: Option<(String, String, Dimensions)> = page::decode(input.next_token.as_deref())?;
-    let after = after.as_ref().map(|key| (&key.0, &key.1, &key.2));
-    let account = call.caller.account.to_string();
+    let mut position = after.map(|(namespace, name, dimensions)| Series {
+        account: account.clone(),
+        region: region.clone(),
+        namespace,
+        name,
+        dimensions,
+        unit: String::new(),
+    });
+    let filters = input.dimensions.into_iter().flatten();
+    let list = List {
+        account: account.clone(),
+        region,
+        namespace: input.namespace,
+        name: input.metric_name,
+        dimensions: filters
+            .map(|filter| DimensionFilter {
+                name: filter.name,
+                value: filter.value,
+            })
+            .collect(),
+        // One more tells whether another page follows.
+        series_max: Some(METRICS_PER_PAGE as u32 + 1),
+        ..List::default()
+    };
     let metrics = call.metrics.reader().await?;
-    let mut all = metrics.list(&account, call.caller.region.as_str()).await?;
-    all.retain(|series| Some(series.metric_key()) > after && matches(series, &input));
-    // A metric with several units is listed once.
-    all.dedup_by(|a, b| a.metric_key() == b.metric_key());
-    let (mut remaining, mut listed) = (all.into_iter(), Vec::new());
-    while listed.len() < METRICS_PER_PAGE && remaining.len() > 0 {
-        let batch = remaining
-            .by_ref()
-            .take(METRICS_PER_PAGE - listed.len())
-            .collect();
+    let (mut listed, mut has_more) = (
+        Vec::new(),
+        input.owning_account.is_none_or(|owner| owner == account),
+    );
+    while has_more && listed.len() <= METRICS_PER_PAGE {
+        let after = position.as_ref().map(SeriesName::from);
+        let mut batch = metrics
+            .list(List {
+                after,
+                ..list.clone()
+            })
+            .await?;
+        // An owner of version 0.4.0 returns all series.
+        batch.retain(|series| list.accepts(series, position.as_ref()));
+        batch.truncate(list.limit());
+        (has_more, position) = (batch.len() == list.limit(), batch.last().cloned());
+        // A metric with several units is listed once.
+        batch.dedup_by(|a, b| a.metric_key() == b.metric_key());
         listed.extend(match input.recently_active {
             Some(_) => recently_active(&metrics, batch).await?,
             None => batch,
         });
     }
-    let last = remaining.next().and(listed.last());
+    let is_truncated = listed.len() > METRICS_PER_PAGE;
+    listed.truncate(METRICS_PER_PAGE);
+    let last = listed.last().filter(|_| is_truncated);
     let to_output = |series: Series| Metric {
         namespace: series.namespace,
         metric_name: series.name,
@@ -62,19 +99,6 @@ pub(super) async fn list(
             .then(|| vec![account; listed.len()]),
         metrics: Some(listed.into_iter().map(to_output).collect()),
     })
-}
-
-fn matches(series: &Series, input: &ListMetricsInput) -> bool {
-    let accepts =
-        |filter: &Option<String>, value| filter.as_ref().is_none_or(|filter| filter == value);
-    let has_dimension = |filter: &DimensionFilter| {
-        let mut dimensions = series.dimensions.iter();
-        dimensions.any(|(name, value)| *name == filter.name && accepts(&filter.value, value))
-    };
-    accepts(&input.owning_account, &series.account)
-        && accepts(&input.namespace, &series.namespace)
-        && accepts(&input.metric_name, &series.name)
-        && input.dimensions.iter().flatten().all(has_dimension)
 }
 
 async fn recently_active(

@@ -18,7 +18,12 @@ pub(crate) async fn list(call: AdminCall<'_>, metrics: &Metrics) -> AdminResult 
     let (broker, account, region) = (&scope.broker, scope.account, &scope.region);
     let reader = metrics.reader().await?;
     for series in reader
-        .list_series(&account.to_string(), region.as_str(), true)
+        .list(crate::store::rpc::List {
+            account: account.to_string(),
+            region: region.to_string(),
+            stored_only: true,
+            ..Default::default()
+        })
         .await?
     {
         let is_sampled = [SQS, KINESIS]

@@ -247,27 +247,8 @@ impl Metrics {
         }
     }
 
-    /// The series with recent data, sorted.
-    pub(crate) async fn list(
-        &self,
-        account: &str,
-        region: &str,
-    ) -> Result<Vec<Series>, RouteError> {
-        self.list_series(account, region, false).await
-    }
-
-    /// Like [`Self::list`], but can omit sampled series without stored points.
-    pub(crate) async fn list_series(
-        &self,
-        account: &str,
-        region: &str,
-        stored_only: bool,
-    ) -> Result<Vec<Series>, RouteError> {
-        let list = List {
-            stored_only,
-            account: account.to_owned(),
-            region: region.to_owned(),
-        };
+    /// The series with recent data that `list` selects, sorted.
+    pub(crate) async fn list(&self, list: List) -> Result<Vec<Series>, RouteError> {
         let reply = self.call(rpc::Operation::List(list)).await?;
         Ok(reply.listed.into_iter().map(Series::from).collect())
     }

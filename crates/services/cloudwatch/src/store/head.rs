@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use levada_capacity::MemoryPool;
 use serde::{Deserialize, Serialize};
 
 use crate::limits::{BUILT_IN_POINTS_BYTES, DAY, HOUR, MINUTE_MS, POINTS_BYTES_MAX};
@@ -83,14 +84,34 @@ pub(crate) struct Head {
 
 impl Head {
     /// Whether the points of custom metrics, or of built-in ones, must wait for a flush.
-    pub(crate) fn is_full(&self, is_built_in: bool) -> bool {
-        let flushing = self.flushing.iter().map(|hour| hour.points.bytes());
-        let reserved = if is_built_in {
-            0
+    pub(crate) fn is_full(&self, is_built_in: bool, memory: &MemoryPool) -> bool {
+        // Metrics may take half of the state's limit, but must not keep a nearly full node full.
+        let share = if memory.level() >= levada_capacity::Level::Limited {
+            8
         } else {
-            BUILT_IN_POINTS_BYTES
+            2
         };
-        self.open.bytes() + flushing.sum::<usize>() + reserved > POINTS_BYTES_MAX
+        let bytes_max = memory.state_limit() / share;
+        if is_built_in {
+            self.point_bytes() > POINTS_BYTES_MAX || self.bytes() > bytes_max + bytes_max / 4
+        } else {
+            self.point_bytes() > POINTS_BYTES_MAX - BUILT_IN_POINTS_BYTES
+                || self.bytes() > bytes_max
+        }
+    }
+
+    fn point_bytes(&self) -> usize {
+        self.open.bytes()
+            + self
+                .flushing
+                .iter()
+                .map(|hour| hour.points.bytes())
+                .sum::<usize>()
+    }
+
+    /// The estimated memory.
+    pub(crate) fn bytes(&self) -> u64 {
+        (self.point_bytes() + self.seconds.bytes() + self.names.bytes()) as u64
     }
 
     /// Builds a journal entry, assigning ids to new series. The series of a point that exceeds the limit is passed to `omit`.

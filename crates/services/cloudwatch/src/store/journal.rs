@@ -145,7 +145,7 @@ impl Owner {
             .filter_map(|item| Some((Series::from(item.series?), item.minute, item.point?)))
             .collect();
         let (mut head, mut dropped) = (state.head(), BTreeMap::<_, u64>::new());
-        if head.is_full(is_built_in) {
+        if head.is_full(is_built_in, self.broker.memory()) {
             return Err(Limit::Points);
         }
         let mut count = |series: Series| *dropped.entry(series.account).or_default() += 1;

@@ -6,13 +6,14 @@
 mod client;
 mod head;
 mod journal;
+mod listing;
 mod logs;
 mod names;
 mod owner;
 mod packed;
 mod points;
 mod records;
-mod rpc;
+pub(crate) mod rpc;
 mod runs;
 mod seconds;
 mod shares;

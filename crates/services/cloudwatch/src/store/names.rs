@@ -12,11 +12,13 @@ use prost::Message as _;
 use crate::limits::{LISTING_IDLE_DAYS_MAX, METRIC_DATA_MAX, RETENTION_1H_DAYS};
 use crate::series::Series;
 use crate::store::records::{self, SeriesBatch, SeriesEntry};
-use crate::store::rpc::SeriesName;
+use crate::store::rpc::{List, SeriesName};
 use crate::store::shares::{SeriesQuotas, Usage};
 
 /// An account's idle series are evicted until it has capacity for its current usage divided by this number.
 const GROWTH_DIVISOR: usize = 3;
+/// A series' entries in the two maps, and the rounding of its allocations.
+const ENTRY_BYTES: usize = 160;
 /// The target size of a record in the names log.
 const RECORD_BYTES: usize = 256 << 10;
 
@@ -109,13 +111,24 @@ impl Names {
             .collect()
     }
 
-    /// The series with recent data.
-    pub(crate) fn list(&self, account: &str, region: &str, today: u64) -> Vec<Series> {
-        let listed = self.rows.values().filter(|row| is_listed(row.day, today));
-        listed
-            .filter(|row| row.series.account == account && row.series.region == region)
-            .map(|row| Series::clone(&row.series))
+    /// The first series with recent data that a request selects, in order.
+    pub(crate) fn list(&self, list: &List, today: u64) -> Vec<Series> {
+        let position = list.position();
+        let from_there = self.ids.range::<Series, _>(&list.lower_bound()..);
+        from_there
+            .take_while(|(series, _)| list.reaches(series))
+            .filter(|(series, id)| {
+                list.accepts(series, position.as_ref()) && is_listed(self.rows[*id].day, today)
+            })
+            .take(list.limit())
+            .map(|(series, _)| Series::clone(series))
             .collect()
+    }
+
+    /// The estimated memory.
+    pub(super) fn bytes(&self) -> usize {
+        let Usage { count, bytes } = self.shares.total();
+        bytes + count * ENTRY_BYTES
     }
 
     pub(crate) fn has_implicit_zeros(&self, id: u32) -> bool {
@@ -223,9 +236,43 @@ mod tests {
         }
         assert_eq!(names.matching(&series("a", "")), [0, 1]);
         assert_eq!(names.matching(&series("a", "Count")), [1]);
-        assert_eq!(names.list("1", "r", 5 + LISTING_IDLE_DAYS_MAX).len(), 3);
-        assert!(names.list("1", "r", 6 + LISTING_IDLE_DAYS_MAX).is_empty());
-        assert!(names.list("2", "r", 5).is_empty());
+        assert_eq!(
+            names
+                .list(
+                    &List {
+                        account: "1".into(),
+                        region: "r".into(),
+                        ..List::default()
+                    },
+                    5 + LISTING_IDLE_DAYS_MAX
+                )
+                .len(),
+            3
+        );
+        assert!(
+            names
+                .list(
+                    &List {
+                        account: "1".into(),
+                        region: "r".into(),
+                        ..List::default()
+                    },
+                    6 + LISTING_IDLE_DAYS_MAX
+                )
+                .is_empty()
+        );
+        assert!(
+            names
+                .list(
+                    &List {
+                        account: "2".into(),
+                        region: "r".into(),
+                        ..List::default()
+                    },
+                    5
+                )
+                .is_empty()
+        );
     }
 
     #[test]

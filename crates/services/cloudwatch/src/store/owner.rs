@@ -3,10 +3,12 @@
 //! Writes are journaled before they are acknowledged, so the next owner can recover them.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::{Deref, DerefMut};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use levada_broker::{Broker, RouteError};
+use levada_capacity::{StateGauge, StateUsage};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::builtin;
@@ -20,7 +22,7 @@ use crate::store::journal::WriteQueue;
 use crate::store::logs::Log;
 use crate::store::records::SeriesBatch;
 use crate::store::rpc::{
-    Operation, Query, QueryResult, Reply, Request, SeriesName, error_reply, too_large,
+    List, Operation, Query, QueryResult, Reply, Request, SeriesName, error_reply, too_large,
 };
 use crate::store::runs::DirectoryCache;
 
@@ -45,14 +47,41 @@ pub(crate) struct Logs {
 }
 
 pub(crate) struct State {
-    head: Mutex<Head>,
+    head: Mutex<(Head, StateGauge)>,
     /// The expected value for the next conditional write of the index.
     pub(crate) stored_index: Mutex<Option<Bytes>>,
 }
 
 impl State {
-    pub(crate) fn head(&self) -> MutexGuard<'_, Head> {
-        self.head.lock().unwrap_or_else(PoisonError::into_inner)
+    pub(crate) fn head(&self) -> HeadGuard<'_> {
+        HeadGuard(self.head.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+/// The locked head block. Dropping it counts the block's new size in the node's memory.
+pub(crate) struct HeadGuard<'a>(MutexGuard<'a, (Head, StateGauge)>);
+
+impl Deref for HeadGuard<'_> {
+    type Target = Head;
+
+    fn deref(&self) -> &Head {
+        &self.0.0
+    }
+}
+
+impl DerefMut for HeadGuard<'_> {
+    fn deref_mut(&mut self) -> &mut Head {
+        &mut self.0.0
+    }
+}
+
+impl Drop for HeadGuard<'_> {
+    fn drop(&mut self) {
+        let (head, gauge) = &mut *self.0;
+        gauge.set(StateUsage {
+            memory: head.bytes(),
+            ..StateUsage::default()
+        });
     }
 }
 
@@ -165,7 +194,7 @@ impl Owner {
         journal.read_each(broker, positions, replay).await?;
         self.load_seconds(&mut head).await?;
         Ok(Arc::new(State {
-            head: Mutex::new(head),
+            head: Mutex::new((head, broker.memory().state_gauge())),
             stored_index: Mutex::new(stored_index),
         }))
     }
@@ -177,33 +206,26 @@ impl Owner {
                 omitted: added.unwrap_or(0) as u32,
                 ..Reply::default()
             }),
-            Some(Operation::List(list)) => {
-                self.list(&list.account, &list.region, list.stored_only)
-                    .await
-            }
+            Some(Operation::List(list)) => self.list(&list).await,
             Some(Operation::Read(read)) => self.read(read.queries).await,
             None => return error_reply("unknown operation"),
         };
         result.unwrap_or_else(error_reply)
     }
 
-    async fn list(
-        &self,
-        account: &str,
-        region: &str,
-        stored_only: bool,
-    ) -> Result<Reply, RouteError> {
+    async fn list(&self, list: &List) -> Result<Reply, RouteError> {
         let state = self.current().await?;
-        let found = state
-            .head()
-            .names
-            .list(account, region, self.broker.now_ms() / DAY_MS);
+        let found = state.head().names.list(list, self.broker.now_ms() / DAY_MS);
         let mut all: BTreeSet<Series> = found.into_iter().collect();
-        if !stored_only {
-            all.extend(builtin::sampled_series(&self.broker, account, region));
+        if !list.stored_only {
+            all.extend(builtin::sampled_series(&self.broker, list));
         }
         Ok(Reply {
-            listed: all.iter().map(SeriesName::from).collect(),
+            listed: all
+                .iter()
+                .take(list.limit())
+                .map(SeriesName::from)
+                .collect(),
             ..Reply::default()
         })
     }
@@ -218,7 +240,7 @@ impl Owner {
             may_be_incomplete |= state.head().names.may_have_rejected(&series);
             let periods = self.find(&state, &mut chunks, &series, query).await?;
             bytes += periods.values().map(Point::memory_bytes).sum::<usize>();
-            if bytes > READ_BYTES_MAX {
+            if bytes > READ_BYTES_MAX.min((self.broker.memory().size() / 16) as usize) {
                 return Ok(too_large());
             }
             // Yield explicitly: a read has thousands of queries, which may all be served from memory without awaiting.

@@ -59,6 +59,26 @@ pub(crate) struct List {
     /// Omits sampled series without stored points. Older owners ignore it.
     #[prost(bool, tag = "3")]
     pub(crate) stored_only: bool,
+    /// Omits this metric in any unit, and all that sort before it. An owner of version 0.4.0 ignores this and the later fields.
+    #[prost(message, optional, tag = "4")]
+    pub(crate) after: Option<SeriesName>,
+    #[prost(string, optional, tag = "5")]
+    pub(crate) namespace: Option<String>,
+    #[prost(string, optional, tag = "6")]
+    pub(crate) name: Option<String>,
+    #[prost(message, repeated, tag = "7")]
+    pub(crate) dimensions: Vec<DimensionFilter>,
+    #[prost(uint32, optional, tag = "8")]
+    pub(crate) series_max: Option<u32>,
+}
+
+/// A dimension that a listed series must have.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct DimensionFilter {
+    #[prost(string, tag = "1")]
+    pub(crate) name: String,
+    #[prost(string, optional, tag = "2")]
+    pub(crate) value: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -206,7 +206,7 @@ impl Owner {
         );
         let (mut index, names, hours) = {
             let mut head = state.head();
-            if head.index.open_from >= open_from && !head.is_full(false) {
+            if head.index.open_from >= open_from && !head.is_full(false, self.broker.memory()) {
                 return Ok(());
             }
             let open_from = open_from.max(head.index.open_from);

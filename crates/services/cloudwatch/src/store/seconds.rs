@@ -43,7 +43,7 @@ impl HighResolutionPoints {
         }
     }
 
-    fn bytes(&self) -> usize {
+    pub(super) fn bytes(&self) -> usize {
         self.0.values().map(Points::bytes).sum()
     }
 

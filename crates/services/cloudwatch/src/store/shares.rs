@@ -31,6 +31,15 @@ fn pool_index(series: &Series) -> usize {
 }
 
 impl SeriesQuotas {
+    /// The names of all series.
+    pub(super) fn total(&self) -> Usage {
+        let [custom, built_in] = self.0.each_ref().map(|pool| pool.total);
+        Usage {
+            count: custom.count + built_in.count,
+            bytes: custom.bytes + built_in.bytes,
+        }
+    }
+
     /// The usage of the account and pool of `series`.
     pub(super) fn usage(&self, series: &Series) -> Usage {
         let own = self.0[pool_index(series)].accounts.get(&series.account);

@@ -7,6 +7,7 @@ use futures::FutureExt as _;
 use futures::future::join_all;
 use levada_node::{Node, NodeOptions};
 
+use super::rpc::List;
 use crate::limits::{DAY, HOUR, MINUTE_MS, RUNS_PER_HOUR_MAX};
 use crate::point::Point;
 use crate::series::Series;
@@ -178,7 +179,14 @@ async fn points_are_retained_for_a_year() {
         assert_eq!(sum(&next, "a").await, 7.0, "on day {day}");
         let state = next.lock_journal().await.unwrap().state;
         let head = state.head();
-        let listed = head.names.list("1", "r", START / DAY + day);
+        let listed = head.names.list(
+            &List {
+                account: "1".into(),
+                region: "r".into(),
+                ..List::default()
+            },
+            START / DAY + day,
+        );
         assert_eq!(listed.len(), usize::from(day <= 14), "on day {day}");
         assert!(head.index.names > names_from, "no old record is needed");
         names_from = head.index.names;

@@ -175,7 +175,7 @@ impl Progress {
         stream_key: &StreamKey,
         version: u64,
     ) -> Result<bool, String> {
-        let broker = &broker.with_quota_mode(QuotaMode::Reserve);
+        let broker = &broker.with_quota_mode(QuotaMode::Exempt);
         let write = row_write(PROGRESS_KIND, stream_key, Some(self), Some(version));
         match broker.catalog().set_values(vec![write]).await.map_err(|error| error.to_string())? {
             Ok(()) => Ok(true),

@@ -72,7 +72,7 @@ impl WorkerContext {
         };
         let (bytes, max) = (
             usize::try_from(bytes).unwrap_or(usize::MAX),
-            budget.capacity() / 4,
+            (budget.capacity() / 4).max(RESERVATION_BYTES_MIN),
         );
         let owner = RouteKind::DeliveryStream.for_account(key.account);
         // Acquire the memory before the lock, so that the memory budget limits how many batches of one account wait for

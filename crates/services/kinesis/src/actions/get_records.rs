@@ -1,9 +1,10 @@
 //! `GetRecords`. Any node with a replica of the shard serves it locally.
 
 use levada_broker::SampleKind;
+use levada_capacity::Work;
 use levada_firehose::view;
 use levada_host::Failure;
-use levada_host::web::memory::reserve_shard_read;
+use levada_host::web::memory::reserve;
 use levada_types::limits::{GET_RECORDS_MAX, RECORDS_BYTES_MAX};
 
 use super::context::{Context, reference_to, stop_if_dry_run};
@@ -42,7 +43,14 @@ pub(super) async fn call(
         shard.resume_position(iterator.position, iterator.epoch),
     );
     let throttled = || errors::throttled(&shards::id_of(shard.number).to_string(), &stream);
-    let _reading = reserve_shard_read().await.map_err(|_| throttled())?;
+    // The size of the records is not known until they are loaded.
+    let reading = reserve(
+        broker.memory(),
+        Work::Reads,
+        Some(cx.caller.account),
+        RECORDS_BYTES_MAX,
+    );
+    let _memory = reading.await.map_err(|_| throttled())?;
     let is_view = cx.delivery_stream(&reference_to(&arn)).is_some();
     let bytes_max = RECORDS_BYTES_MAX / if is_view { view::GROWTH_MAX } else { 1 };
     let read = if stream.row.limited {

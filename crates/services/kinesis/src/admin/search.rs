@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use levada_admin_model::search::{Match, SearchStep};
 use levada_broker::{RouteError, Stream};
+use levada_capacity::Work;
 use levada_engine::proto::{Record, ShardRow};
 use levada_host::Caller;
 use levada_host::admin::{AdminCall, Request, Scope, ViewError};
 use levada_host::search::{Matcher, Search};
-use levada_host::web::memory::reserve_shard_read;
+use levada_host::web::memory::reserve;
 
 use crate::actions::{READ_KEY_OPERATIONS, check_key};
 
@@ -55,7 +56,7 @@ pub(super) async fn step(
             if search.is_overdue(broker.now_ms()) {
                 return Ok(search.pause());
             }
-            let _permit = reserve_shard_read()
+            let _permit = reserve(broker.memory(), Work::Reads, None, READ_BYTES_MAX)
                 .await
                 .map_err(|_| RouteError::Overloaded)?;
             let read = broker

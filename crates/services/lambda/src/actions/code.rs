@@ -1,12 +1,12 @@
 //! Uploads and downloads deployment packages.
 
 use bytes::Bytes;
+use levada_capacity::{Permit, Work};
 use levada_host::Failure;
 use levada_host::buckets::{BucketActor, ObjectLocation};
-use levada_host::web::memory::{Full, reserve_working};
+use levada_host::web::memory::{Full, reserve};
 use levada_wire::AwsError;
 use levada_wire::lambda::package::{HOT_RELOAD_FILE, ZIP_BYTES_MAX};
-use tokio::sync::SemaphorePermit;
 
 use crate::actions::call::Call;
 use crate::error::{invalid, not_found};
@@ -23,13 +23,18 @@ pub(super) struct Package {
     pub(super) sha256: String,
     /// The zip file. Empty if the function's code is a container image.
     pub(super) zip: Bytes,
-    _memory: Option<SemaphorePermit<'static>>,
+    _memory: Option<Permit>,
 }
 
-async fn reserve_memory() -> Result<Option<SemaphorePermit<'static>>, AwsError> {
-    reserve_working(ZIP_BYTES_MAX)
-        .await
-        .map_err(|Full| AwsError::throttling())
+async fn reserve_memory(call: &Call<'_>) -> Result<Option<Permit>, AwsError> {
+    reserve(
+        call.broker.memory(),
+        Work::Requests,
+        Some(call.caller.account),
+        ZIP_BYTES_MAX,
+    )
+    .await
+    .map_err(|Full| AwsError::throttling())
 }
 
 impl Package {
@@ -49,7 +54,7 @@ impl Package {
                 (hot_reload_package(call, path)?, None)
             }
             (None, Some(bucket), Some(key)) => {
-                let memory = reserve_memory().await?;
+                let memory = reserve_memory(call).await?;
                 (
                     fetch(
                         call,
@@ -140,7 +145,7 @@ async fn fetch(call: &Call<'_>, location: ObjectLocation<'_>) -> Result<Bytes, F
 
 /// Loads a package of the caller's account.
 pub(super) async fn download(call: &Call<'_>, sha256: &str) -> Result<CodeDownload, Failure> {
-    let _memory = reserve_memory().await?;
+    let _memory = reserve_memory(call).await?;
     let get = || store::get(call.broker, call.caller.account, sha256);
     let mut body = get().await?;
     if body.is_none() {

@@ -16,13 +16,13 @@ use futures::stream::FuturesUnordered;
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use levada_broker::Broker;
+use levada_capacity::{FairSemaphore, Permit, Work};
 use levada_host::limits::SMALL_BYTES_MAX;
-use levada_host::web::memory::Memory;
 use levada_host::web::response::{self, FrameSender, Frames};
 use levada_host::{Failure, Host};
 use levada_wire::AwsError;
 use levada_wire::lambda::exchange::{Assignment, ProcessReport, Reader, write};
-use tokio::sync::{OwnedSemaphorePermit, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, interval, sleep, sleep_until};
 
 use super::process_config::{ConfigTags, WorkerKind};
@@ -111,7 +111,8 @@ pub(crate) async fn open(
     let exchange = Exchange {
         session: Arc::new(session),
         draining: call.host.process.watch_draining(),
-        memory: Arc::clone(&call.host.process.bodies),
+        memory: call.broker.memory().work(Work::Bodies).clone(),
+        account: call.caller.account,
         outgoing,
         processes: BTreeMap::new(),
         busy: BTreeSet::new(),
@@ -124,7 +125,8 @@ pub(crate) async fn open(
 struct Exchange {
     session: Arc<Session>,
     draining: watch::Receiver<bool>,
-    memory: Memory,
+    memory: FairSemaphore,
+    account: levada_types::AccountId,
     outgoing: FrameSender,
     /// The last poll of each connected process.
     processes: BTreeMap<u32, AbortHandle>,
@@ -231,14 +233,9 @@ impl Exchange {
     }
 
     /// Reserves memory for a large message before it is read.
-    async fn reserve_memory(&self, bytes: Option<usize>) -> Option<OwnedSemaphorePermit> {
+    async fn reserve_memory(&self, bytes: Option<usize>) -> Option<Permit> {
         let bytes = bytes.filter(|bytes| *bytes > SMALL_BYTES_MAX)?;
-        let bytes = u32::try_from(bytes).ok()?;
-        // The semaphore is never closed.
-        Arc::clone(&self.memory)
-            .acquire_many_owned(bytes)
-            .await
-            .ok()
+        Some(self.memory.acquire(self.account, bytes).await)
     }
 
     /// Starts a poll for a supervisor's message. Returns false if a limit is exceeded.

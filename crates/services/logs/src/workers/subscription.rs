@@ -78,7 +78,7 @@ impl Subscription {
         config: &Config,
         batch: &ShardBatch<'_, Progress>,
     ) -> Result<Messages, String> {
-        let (owner, records) = (batch.permit.owner(), &batch.records);
+        let (owner, records) = (batch.permit.holder(), &batch.records);
         let confirmed = &batch.checkpoint.progress.confirmed;
         let bytes: usize = records.iter().map(|record| record.payload.len()).sum();
         let _memory = self

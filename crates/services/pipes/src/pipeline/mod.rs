@@ -157,7 +157,7 @@ async fn enrich_chunk(sender: &Sender<'_>, stage: &Stage, events: &[&Event]) -> 
 async fn enrich(sender: &Sender<'_>, stage: &Stage, inputs: Vec<&Event>) -> Outcome {
     let budget = &sender.host.memory.responses;
     let mut memory = budget
-        .acquire(sender.permit.owner(), RESPONSE_BYTES_EXPECTED)
+        .acquire(sender.permit.holder(), RESPONSE_BYTES_EXPECTED)
         .await;
     let outputs = responses::parse_enrichment(&sender.call(stage, &inputs).await?, &inputs)
         .map_err(|error| Unsettled::Failed(sender.report(stage, error)))?;

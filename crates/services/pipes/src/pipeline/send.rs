@@ -122,7 +122,7 @@ impl Sender<'_> {
             .host
             .memory
             .output
-            .acquire(self.permit.owner(), 2 * rendered)
+            .acquire(self.permit.holder(), 2 * rendered)
             .await;
         let render = || {
             groups

@@ -1,5 +1,6 @@
 //! The context of one request, and the steps that handlers share.
 
+use levada_capacity::{Permit, Work};
 use levada_engine::proto::BlobCondition;
 use levada_host::auth::access::AccessRequest;
 use levada_host::buckets::BucketActor;
@@ -7,9 +8,9 @@ use levada_host::limits::MEMORY_WAIT_MAX;
 use levada_host::web::response::HttpResponse;
 use levada_host::{Caller, Context};
 use levada_wire::AwsError;
-use tokio::time::timeout;
 
 use crate::error::{Error, Result, no_such_key, precondition_failed, unsupported};
+use crate::limits::TRANSFER_BYTES;
 use crate::model::event::{Event, EventKind};
 use crate::model::keys;
 use crate::model::object::KmsKey;
@@ -19,7 +20,6 @@ use crate::storage::bucket::Bucket;
 use crate::storage::encryption::{self, KeyAccess};
 use crate::storage::transaction::Transaction;
 use crate::storage::upload::StorageLimits;
-use crate::transfer_slots::Slot;
 use crate::{access, condition_keys};
 
 pub(super) struct Call<'a> {
@@ -115,16 +115,16 @@ impl Call<'_> {
             .unwrap_or_else(|| no_such_key(key))
     }
 
-    pub(super) async fn reserve_transfer(&self) -> Result<Slot> {
-        let acquire = self.service.transfers.acquire(self.cx.caller.account);
-        match timeout(MEMORY_WAIT_MAX, acquire).await {
-            Ok(Ok(slot)) => Ok(slot),
-            _ => Err(AwsError::throttling().into()),
-        }
+    pub(super) async fn reserve_transfer(&self) -> Result<Permit> {
+        let memory = self.cx.host.process.memory.work(Work::Bodies);
+        let permit = memory
+            .acquire_within(self.cx.caller.account, TRANSFER_BYTES, MEMORY_WAIT_MAX)
+            .await;
+        permit.ok_or_else(|| AwsError::throttling().into())
     }
 
     /// Reserves the memory for reading a body, unless it is small. Authorize the request first, unless that requires the body.
-    pub(super) async fn reserve_body(&self, declared_bytes: Option<u64>) -> Result<Option<Slot>> {
+    pub(super) async fn reserve_body(&self, declared_bytes: Option<u64>) -> Result<Option<Permit>> {
         if declared_bytes.is_some_and(|bytes| self.cx.budget.is_small(bytes as usize)) {
             return Ok(None);
         }

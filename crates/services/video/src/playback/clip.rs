@@ -2,8 +2,7 @@
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use levada_host::limits::CONNECTION_RESPONSES_BYTES_MAX;
-use levada_host::web::memory::{Memory, RequestBudget, Share, memory};
+use levada_host::web::memory::{ConnectionLimit, RequestBudget, Share};
 use levada_host::web::response::{self, FrameSender, Frames};
 use levada_host::{Failure, Host};
 use levada_media::mp4::Clip;
@@ -47,20 +46,20 @@ pub(crate) async fn clip(
     fragments.truncate(count);
     let permit = recording.store.reader_permit();
     let permit = permit.ok_or_else(too_many_readers)?;
-    let process = host.process.responses.clone();
-    let own = memory(CONNECTION_RESPONSES_BYTES_MAX);
-    let tables = memory(CONNECTION_RESPONSES_BYTES_MAX);
+    let process = host.process.memory.clone();
+    let own = ConnectionLimit::for_responses();
+    let tables = ConnectionLimit::for_responses();
     let (clip, fragments, shares) = build_tables(
         &recording,
         fragments,
-        &request_budget(&own, &process),
-        &request_budget(&tables, &process),
+        &own.budget(&process, false),
+        &tables.budget(&process, false),
     )
     .await?;
     let (sender, frames) = response::frames(QUEUED_PIECES_MAX);
     tokio::spawn(async move {
         let _reservations = (permit, shares);
-        let budget = request_budget(&own, &process);
+        let budget = own.budget(&process, false);
         let sent = tokio::select! {
             sent = send(&recording, &clip, &fragments, &budget, &sender) => sent,
             _ = revoked => None,
@@ -70,10 +69,6 @@ pub(crate) async fn clip(
         }
     });
     Ok(frames)
-}
-
-fn request_budget<'a>(own: &'a Memory, process: &'a Memory) -> RequestBudget<'a> {
-    RequestBudget::new(own, process, CONNECTION_RESPONSES_BYTES_MAX, false)
 }
 
 /// Builds the MP4 sample tables, and returns the fragments that they cover. The clip ends where the codecs change.

@@ -103,7 +103,7 @@ impl VideoStream {
         };
         // Ignore a rejection, which means that an earlier attempt created the stream.
         let _ = broker
-            .with_quota_mode(QuotaMode::Reserve)
+            .with_quota_mode(QuotaMode::Exempt)
             .streams()
             .create(row, 2)
             .await?;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use levada_admin_model::doctor::Diagnosis;
-use levada_admin_model::report::{Health, Report};
+use levada_admin_model::report::{Health, MemoryUse, Report};
 use levada_admin_model::status::{Partition, Status};
 use maud::{Html, html};
 use serde_json::{Value, json};
@@ -46,6 +46,7 @@ pub(crate) async fn page(view: &View<'_>) -> Result<Page, PageError> {
             p.refused[finding.severity == "problem"] { (render_code_spans(&finding.text)) "." }
         }
         (members(&status, &reports))
+        (memory(&status, &reports))
         (partitions(&status))
     };
     Ok(Page {
@@ -85,6 +86,58 @@ fn members(status: &Status, reports: &BTreeMap<&str, &Health>) -> Html {
             } }
         } }
     }
+}
+
+/// Each node's memory, and what uses it on the fullest one.
+fn memory(status: &Status, reports: &BTreeMap<&str, &Health>) -> Html {
+    let names = status.names();
+    let nodes = Vec::from_iter(
+        reports
+            .iter()
+            .filter_map(|(node, health)| Some((names.name(node), health.capacity.as_ref()?))),
+    );
+    let fullest = nodes.iter().max_by_key(|(_, capacity)| {
+        capacity.state_bytes * 1_000 / capacity.state_limit_bytes.max(1)
+    });
+    html! {
+        @if let Some((name, fullest)) = fullest {
+            section aria-labelledby="memory" {
+                h2 id="memory" { "Memory " small { "writes are rejected when the state reaches 80 % of its limit" } }
+                div.table { table {
+                    thead { tr { th { "Node" } th { "Level" } th.number { "State" } th.number { "Resident" } } }
+                    tbody { @for (name, capacity) in &nodes {
+                        tr {
+                            td.name { (name) }
+                            td data-label="Level" { span.refused[capacity.memory_level != "normal"] { (capacity.memory_level) } }
+                            td.number data-label="State" { (gauge("State", capacity.state_bytes, capacity.state_limit_bytes)) " of " (words::bytes(capacity.state_limit_bytes)) }
+                            td.number data-label="Resident" { (gauge("Resident", capacity.resident_bytes, capacity.limit_bytes)) " of " (words::bytes(capacity.limit_bytes)) }
+                        }
+                    } }
+                } }
+                details id="memory-uses" open[fullest.memory_level != "normal"] {
+                    summary { "What uses the memory of " (name) }
+                    (uses("Use", &fullest.uses)) (uses("Account", &fullest.accounts)) (uses("Resource", &fullest.resources))
+                }
+            }
+        }
+    }
+}
+
+fn uses(heading: &str, uses: &[MemoryUse]) -> Html {
+    html! {
+        @if let Some(largest) = uses.first() {
+            div.table { table {
+                thead { tr { th { (heading) } th.number { "Memory" } } }
+                tbody { @for used in uses.iter().filter(|used| used.bytes > 0) {
+                    tr { td.name { (used.name) } td.number data-label="Memory" { (gauge(&used.name, used.bytes, largest.bytes)) } }
+                } }
+            } }
+        }
+    }
+}
+
+fn gauge(label: &str, bytes: u64, max: u64) -> Html {
+    html! { meter aria-label=(label) value=(bytes) max=(max) {} " " (words::bytes(bytes)) }
 }
 
 fn disk(free: u64, total: u64) -> Html {

@@ -11,14 +11,13 @@ use self::ledger::QuotaLedger;
 /// Returns the quota of an account, or `None` for the built-in one.
 pub(crate) type ConfiguredQuota = Box<dyn Fn(AccountId) -> Option<u64> + Send + Sync>;
 
-/// How the metadata quota applies to the changes that are made through a `Broker`.
+/// How the metadata quota and the memory limit apply to the changes that are made through a `Broker`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum QuotaMode {
     /// Changes are rejected at the quota. This is the default, for clients' requests.
     Enforced,
-    /// Changes may exceed the quota by a limited amount. Use this mode for the internal state of existing resources.
-    Reserve,
-    /// The quota is ignored. Use this mode for changes that must never fail, and whose size another limit bounds.
+    /// The quota is ignored, and a nearly full node rejects the changes last. Use this mode for the internal state of
+    /// existing resources, whose size another limit bounds.
     Exempt,
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use levada_engine::{BlockRef, Catalog};
 use levada_replica::{Group, block_id};
-use levada_router::Router;
+use levada_router::{Router, resource_owner};
 use levada_types::{AccountId, PartitionId, ResourceId};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
@@ -15,8 +15,6 @@ use tokio::time::timeout;
 use super::block_sizes::BlockSizes;
 use super::stored_bytes::StoredBytes;
 
-/// The region of the streams that hold the metrics of all accounts.
-const METRICS_REGION: &str = "us-east-1-metrics";
 /// The regions of the internal tables that hold uploaded code and mobile endpoints, under hash keys of the form `KIND/ACCOUNT/...`.
 const SHARED_TABLE_REGIONS: [&str; 2] = ["checkpoints", "shelf"];
 /// How long a measurement waits for the catalog to catch up after a start.
@@ -207,34 +205,16 @@ impl MeasurementCache {
 /// The owner that a resource's bytes count against; `None` for a deleted resource, and for data that all accounts
 /// share.
 fn usage_owner(catalog: &Catalog, id: ResourceId) -> Option<UsageOwner> {
-    // A delivery queue without its own catalog row counts against the owner of its subscription's topic.
-    let id = match id.subscription() {
-        Some(number) => ResourceId(catalog.subscription(number)?.topic),
-        None => id,
-    };
-    let account = if let Some(queue) = catalog.queue(id) {
-        &queue.account
-    } else if let Some(topic) = catalog.topic(id.0) {
-        &topic.account
-    } else if let Some(table) = catalog.table(id.0) {
-        if let Ok(owner) = table.blob_owner.parse() {
-            return Some(UsageOwner::Account(owner));
-        }
-        // Only internal tables can have a colon in their name.
-        if table.name.starts_with(':') {
-            return SHARED_TABLE_REGIONS
-                .contains(&table.region.as_str())
-                .then_some(UsageOwner::PerItem);
-        }
-        return table.account.parse().ok().map(UsageOwner::Table);
-    } else {
-        let (stream, _) = catalog.shard_of(id)?;
-        if stream.region == METRICS_REGION && stream.account.parse() == Ok(AccountId::DEFAULT) {
-            return None;
-        }
-        &stream.account
-    };
-    account.parse().ok().map(UsageOwner::Account)
+    let table = catalog
+        .table(id.0)
+        .filter(|table| table.blob_owner.is_empty());
+    match (resource_owner(catalog, id), table) {
+        (Some(account), Some(_)) => Some(UsageOwner::Table(account)),
+        (Some(account), None) => Some(UsageOwner::Account(account)),
+        (None, table) => SHARED_TABLE_REGIONS
+            .contains(&table?.region.as_str())
+            .then_some(UsageOwner::PerItem),
+    }
 }
 
 fn item_owner(hash_key: &[u8]) -> Option<AccountId> {

@@ -171,6 +171,7 @@ fn queue_op() -> BoxedStrategy<command::Kind> {
                     config_version,
                     messages_max,
                     visibility_timeout_ms,
+                    conserves_memory: attempt.len() % 2 == 1,
                     attempt,
                 })
             },
@@ -389,6 +390,7 @@ fn command() -> BoxedStrategy<proto::Command> {
         4 => topic_op(),
         3 => prop::option::of(catalog_op()).prop_map(|kind| command::Kind::Catalog(Box::new(proto::Catalog { kind }))),
         1 => Just(command::Kind::Tick(proto::Tick {})),
+        1 => prop::collection::vec(number(), 0..4).prop_map(|logs| command::Kind::SealTails(proto::SealTails { logs })),
         1 => small().prop_map(|format| command::Kind::RaiseFormat(proto::RaiseFormat { format })),
     ];
     prop::option::weighted(0.98, kind)

@@ -183,6 +183,7 @@ impl Script {
                 messages_max: words.number("max").unwrap_or(10) as u32,
                 visibility_timeout_ms: words.ms("visibility"),
                 attempt: hash(words.named.get("attempt")),
+                conserves_memory: false,
             }),
             "delete" => {
                 let receipts = words.plain[3..].iter().map(|word| receipt(word)).collect();

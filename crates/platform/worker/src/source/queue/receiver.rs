@@ -11,8 +11,9 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use futures::future::join_all;
 use levada_broker::{Queue, ReceiveOptions, ReceivedMessage, RouteError};
+use levada_capacity::FairSemaphore;
 use levada_host::Host;
-use levada_host::delivery::{Buffer, Credit, DeliveryError, MemoryBudget, Owner, Permit};
+use levada_host::delivery::{Buffer, Credit, DeliveryError, Owner, Permit};
 use levada_host::remote::{self, ReceiveSlot};
 use levada_types::limits::{MESSAGE_BYTES_MAX, RECEIVE_MESSAGES_MAX};
 use levada_types::{PartitionId, boxed};
@@ -61,14 +62,14 @@ impl Estimate {
     }
 
     /// Enlarges `permit` to `bytes` if that needs no wait.
-    fn try_grow(self, input: &MemoryBudget, permit: &mut Permit, bytes: usize) -> bool {
+    fn try_grow(self, input: &FairSemaphore, permit: &mut Permit, bytes: usize) -> bool {
         let missing = bytes.saturating_sub(permit.bytes());
         let acquire = || input.try_acquire(self.owner, missing);
         missing == 0 || acquire().map(|more| permit.merge(more)).is_some()
     }
 
     /// Sets `permit` to the cost of the leading messages that fit, and returns their number.
-    fn fit(self, input: &MemoryBudget, permit: &mut Permit, costs: &[usize]) -> usize {
+    fn fit(self, input: &FairSemaphore, permit: &mut Permit, costs: &[usize]) -> usize {
         let mut count = costs.len();
         if !self.try_grow(input, permit, costs.iter().sum()) {
             let limit = BatchLimit {
@@ -451,7 +452,7 @@ mod tests {
                 message_bytes: 1,
                 total_bytes,
             };
-            let input = MemoryBudget::new(100);
+            let input = FairSemaphore::new(100);
             let mut permit = input.try_acquire(owner, 40).unwrap();
             (estimate.fit(&input, &mut permit, costs), permit.bytes())
         };

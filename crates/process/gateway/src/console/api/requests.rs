@@ -52,7 +52,7 @@ impl<'a> ConsoleApi<'a> {
         }
         let budget = self
             .connection
-            .response_budget(&self.gateway.process.responses, self.is_h2);
+            .response_budget(&self.gateway.process.memory, self.is_h2);
         let call = api_call::for_console(
             self.gateway,
             (&head, &body),

@@ -124,7 +124,16 @@ fn open() -> (Listening, Arc<RequestMetrics>, Arc<Gateway>) {
         cors_origins: vec!["https://app.example".parse().unwrap()],
         ..GatewayOptions::default()
     };
-    let gateway = Arc::new(Gateway::new(options, apis, Arc::new(Pages), Arc::clone(&metrics)).0);
+    let gateway = Arc::new(
+        Gateway::new(
+            options,
+            apis,
+            Arc::new(Pages),
+            Arc::clone(&metrics),
+            Default::default(),
+        )
+        .0,
+    );
     let listening = listen("127.0.0.1:0".parse().unwrap(), Arc::clone(&gateway)).unwrap();
     (listening, metrics, gateway)
 }

@@ -1,41 +1,45 @@
-//! Limits the bytes that routes are writing to the cluster at one time.
+//! Bounds the bytes that are being written to the cluster at one time.
 //!
-//! All partitions share a node's log and its links, so each request waits behind every write in flight. The memory budgets
-//! admit enough records to make requests time out.
+//! All partitions share a node's log and its links, so each request and each heartbeat waits behind every write in flight.
 
 use std::pin::pin;
 use std::time::Duration;
 
-use levada_outbound::FairSemaphore;
-use levada_types::AccountId;
 use tokio::time::timeout;
 
-use crate::limits::ROUTE_WRITE_BYTES_MAX;
+use crate::{FairSemaphore, Holder};
 
-/// A larger write counts with this size, so that it leaves capacity for other accounts.
-const CHARGE_BYTES_MAX: usize = ROUTE_WRITE_BYTES_MAX / 4;
-/// How long a write counts. A slower one may be waiting for a partition without a leader, and must not block other routes.
+/// How long a write counts. A slower one may be waiting for a partition without a leader, and must not block others.
 const HOLD_MAX: Duration = Duration::from_secs(1);
 
-/// The writes of a node's routes, which accounts share fairly.
-pub struct WriteWindow(FairSemaphore);
-
-impl Default for WriteWindow {
-    fn default() -> Self {
-        Self(FairSemaphore::new(ROUTE_WRITE_BYTES_MAX))
-    }
+/// Writes in flight, which accounts share fairly.
+#[derive(Debug)]
+pub struct WriteWindow {
+    bytes: FairSemaphore,
+    /// A larger write counts with this size, so that it leaves capacity for other accounts.
+    charge_max: usize,
 }
 
 impl WriteWindow {
-    /// Runs `write` once the window has capacity for it. [`Host::deliver`](crate::Host::deliver) calls it itself.
+    /// Creates a window of this size, of which one account gets about half.
+    pub fn new(bytes: usize) -> Self {
+        Self {
+            bytes: FairSemaphore::new(bytes),
+            charge_max: bytes / 4,
+        }
+    }
+
+    /// Runs `write` once the window has capacity for it.
     pub async fn run<T>(
         &self,
-        account: AccountId,
+        holder: impl Into<Holder>,
         bytes: usize,
         write: impl Future<Output = T>,
     ) -> T {
-        let bytes = bytes.clamp(1, CHARGE_BYTES_MAX);
-        let permit = self.0.acquire(Some(account), bytes).await;
+        let permit = self
+            .bytes
+            .acquire(holder, bytes.clamp(1, self.charge_max))
+            .await;
         let mut write = pin!(write);
         if let Ok(result) = timeout(HOLD_MAX, &mut write).await {
             return result;
@@ -51,12 +55,13 @@ mod tests {
 
     use futures::FutureExt as _;
     use futures::future::join_all;
+    use levada_types::AccountId;
 
     use super::*;
 
     #[tokio::test(start_paused = true)]
     async fn stalled_writes_delay_only_their_own_account_temporarily() {
-        let (window, started) = (WriteWindow::default(), Cell::new(0));
+        let (window, started) = (WriteWindow::new(4 << 20), Cell::new(0));
         let [busy, other] = [1, 2].map(|number| AccountId::from_number(number).unwrap());
         let stalled = || async {
             started.set(started.get() + 1);

@@ -8,7 +8,7 @@ use crate::Router;
 
 impl Router {
     /// Pauses the replicas that their partitions do not need for a majority, or resumes them.
-    pub(crate) fn limit_replication(&self, is_exhausted: bool) {
+    pub(super) fn limit_replication(&self, is_exhausted: bool) {
         let mut limit = SpaceLimit {
             is_exhausted,
             ..SpaceLimit::default()

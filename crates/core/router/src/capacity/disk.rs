@@ -1,5 +1,4 @@
-//! Rejects sends early when a partition has no majority with free space, or when this node's disk falls behind, so that
-//! receives and deletes, which free space, still work.
+//! Measures the free disk space, less what the node has accepted but not written yet.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -8,17 +7,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use levada_capacity::{Demand, Level};
 use levada_storage::Space;
 use levada_storage::space::{Headroom, LOW_SPACE_BYTES, Pressure, SpaceWatch};
 use levada_types::{NodeId, PartitionId};
 
 use crate::{RouteError, Router};
 
-/// Sends are rejected when free space is below this many bytes.
+/// Below this much free space, the disk counts as full, and the accounts that use the most cannot add data.
 pub const FREE_SPACE_RESERVE_BYTES: u64 = 256 * 1024 * 1024;
-/// Maximum bytes of messages waiting to be written to this node's disk before sends are rejected. Only the node that
-/// receives the send checks the limit: all members do similar work, so its disk is representative.
-const UNWRITTEN_BYTES_MAX: u64 = 512 * 1024 * 1024;
+/// The part of the reserve that the other accounts may use.
+pub(super) const ACCOUNT_RESERVE_BYTES: u64 = 64 * 1024 * 1024;
 /// The interval at which free space is checked.
 const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The check interval while free space is below [`LOW_SPACE_BYTES`]. A replica that is catching up could fill that
@@ -35,7 +34,11 @@ pub type DiskSpaceProbe = dyn Fn(&Path) -> io::Result<Space> + Send + Sync;
 impl Router {
     /// Whether this node's free space is below the reserve.
     pub fn is_disk_full(&self) -> bool {
-        self.shared.disk_full.load(Ordering::Relaxed)
+        self.disk_level() >= Level::Limited
+    }
+
+    pub(super) fn disk_level(&self) -> Level {
+        Level::from_number(self.shared.capacity.disk_level.load(Ordering::Relaxed))
     }
 
     /// How urgently this node needs free disk space.
@@ -57,11 +60,12 @@ impl Router {
         full
     }
 
-    /// Whether the partition has a live majority with free space.
+    /// Whether the partition has a live majority with free space, and memory on all its replicas.
     pub fn accepts_messages(&self, partition: PartitionId) -> bool {
         self.route(partition)
             .is_some_and(|route| route.is_healthy())
             && self.has_space(partition)
+            && self.check_memory(partition, Demand::New(None)).is_ok()
     }
 
     /// Whether the partition can store new messages without using any node's reserve.
@@ -73,9 +77,17 @@ impl Router {
     }
 
     pub(crate) fn has_majority_with_space(&self, partition: PartitionId) -> bool {
+        self.has_majority_without(partition, &self.full_members())
+    }
+
+    pub(super) fn has_majority_without(
+        &self,
+        partition: PartitionId,
+        excluded: &BTreeSet<NodeId>,
+    ) -> bool {
         let (voters, unusable) = (
             self.voters_of(partition),
-            &self.full_members() | &self.members().stalled(),
+            excluded | &self.members().stalled(),
         );
         let healthy = voters
             .difference(&unusable)
@@ -83,40 +95,29 @@ impl Router {
         2 * healthy.count() > voters.len()
     }
 
-    /// Chooses the nearest of a queue's or topic's partitions that has free space.
-    ///
-    /// # Errors
-    /// Like [`Self::check_capacity`], if no partition accepts a send.
+    /// Chooses the nearest of a queue's or topic's partitions, preferably one that has free space.
     pub fn partition_for_send(
         &self,
         partitions: &[PartitionId],
     ) -> Result<PartitionId, RouteError> {
-        let mut partition = self
+        let nearest = self
             .nearest_partition(partitions)
             .ok_or(RouteError::Unavailable)?;
-        if !self.has_space(partition) {
-            let mut others = partitions.to_vec();
-            others.retain(|other| self.has_space(*other));
-            partition = self
-                .nearest_partition(&others)
-                .ok_or(RouteError::DiskFull)?;
+        if self.has_space(nearest) {
+            return Ok(nearest);
         }
-        self.check_capacity(partition).map(|()| partition)
+        let mut others = partitions.to_vec();
+        others.retain(|other| self.has_space(*other));
+        Ok(self.nearest_partition(&others).unwrap_or(nearest))
     }
+}
 
-    /// Rejects a send while the partition has no majority with free space, or this node's disk falls behind.
-    ///
-    /// # Errors
-    /// [`RouteError::DiskFull`] or [`RouteError::Overloaded`].
-    pub fn check_capacity(&self, partition: PartitionId) -> Result<(), RouteError> {
-        if !self.has_space(partition) {
-            return Err(RouteError::DiskFull);
-        }
-        let unwritten = &self.records().blocks.stats().unwritten_bytes;
-        if unwritten.load(Ordering::Relaxed) > UNWRITTEN_BYTES_MAX {
-            return Err(RouteError::Overloaded);
-        }
-        Ok(())
+fn level_of(has_space: bool, available: u64) -> Level {
+    match available {
+        _ if has_space => Level::Normal,
+        ..CRITICAL_FREE_SPACE_BYTES => Level::Exhausted,
+        _ if available < FREE_SPACE_RESERVE_BYTES - ACCOUNT_RESERVE_BYTES => Level::Full,
+        _ => Level::Limited,
     }
 }
 
@@ -127,9 +128,21 @@ pub async fn watch_space(router: Router, dir: PathBuf, probe: Arc<DiskSpaceProbe
         let mut interval = SPACE_CHECK_INTERVAL;
         match probe(&dir) {
             Ok(found) => {
-                let has_space = space.accepts_writes(found);
-                let was_full = router.shared.disk_full.swap(!has_space, Ordering::Relaxed);
                 let unwritten = router.records().blocks.unwritten_bytes() as u64;
+                let available = found
+                    .free_bytes
+                    .saturating_sub(unwritten + router.memory().state().unsaved);
+                let has_space = space.accepts_writes(Space {
+                    free_bytes: available,
+                    ..found
+                });
+                let was_full = router.is_disk_full();
+                let level = level_of(has_space, available) as u32;
+                router
+                    .shared
+                    .capacity
+                    .disk_level
+                    .store(level, Ordering::Relaxed);
                 router.limit_replication(
                     !has_space && found.free_bytes < CRITICAL_FREE_SPACE_BYTES + unwritten,
                 );

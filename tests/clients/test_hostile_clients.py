@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 from support.aws import receive_one, sqs_client
-from support.limited import RELEASE_FREED_MEMORY, status_bytes
+from support.limited import CHART_LIMIT, RELEASE_FREED_MEMORY, status_bytes
 from support.nodes import Cluster, Patience
 from support.raw import exchange, open_socket, read_answer, request
 from support.sqs import Client
@@ -27,7 +27,7 @@ REJECTION_PEAK_BYTES_MAX = 32 * MIB
 @pytest.fixture(scope="module")
 def victim():
     cluster = Cluster(1)
-    cluster.nodes[0].environment |= RELEASE_FREED_MEMORY
+    cluster.nodes[0].environment |= RELEASE_FREED_MEMORY | CHART_LIMIT
     with cluster:
         yield cluster.nodes[0]
 

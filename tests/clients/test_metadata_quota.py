@@ -5,6 +5,7 @@ import json
 import urllib.request
 
 import pytest
+from botocore.exceptions import ClientError
 from support.aws import arn_of, eventually, receive_one, refused
 from support.costly import fill, put_large_rule
 from support.guarded import ACCOUNT, fresh, may_not, policy
@@ -107,14 +108,13 @@ def test_a_full_account_can_operate_revoke_and_delete(tenant):
     events.put_events(Entries=[{"Source": "failing", "DetailType": "t", "Detail": "{}"}])
     assert json.loads(receive_one(sqs, url, 20)["Body"])["source"] == "failing"
 
-    tags = [{"Key": str(number), "Value": "v" * 256} for number in range(50)]
-    created = fill(lambda number: iam.create_user(UserName=str(number), Tags=tags), 100)
+    with pytest.raises(ClientError, match="metadata_bytes"):
+        iam.create_user(UserName="new")
     iam.put_user_policy(UserName=user, PolicyName="deny", PolicyDocument=policy(may_not("*")))
     iam.update_access_key(UserName=user, AccessKeyId=key, Status="Inactive")
     iam.delete_access_key(UserName=user, AccessKeyId=key)
     iam.delete_user_policy(UserName=user, PolicyName="deny")
-    for name in [user, *map(str, range(created))]:
-        iam.delete_user(UserName=name)
+    iam.delete_user(UserName=user)
     for rule in ("large", "failing"):
         events.disable_rule(Name=rule)
         events.remove_targets(Rule=rule, Ids=list("01234"))

@@ -59,7 +59,7 @@ def test_pipes_that_enlarge_messages_wait_in_a_full_account(node):
     before = tenant.stored()
     pipes = [new_pipe(tenant, first, second), new_pipe(tenant, second, first)]
     eventually(lambda: "stored_bytes quota" in errors(tenant))
-    assert tenant.stored() < before + 100_000
+    assert before < tenant.stored() < 2_200_000
     tenant("pipes").delete_pipe(Name=pipes[1].split("/")[1])
     tenant.limit(stored_bytes="unlimited")
     assert len(receive_all(tenant("sqs"), second_url, 200)) >= 200

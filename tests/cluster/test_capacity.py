@@ -29,7 +29,9 @@ LIMITED = 2
 
 
 def gauges(node, name):
-    found = re.findall(rf'^{name}(?:{{\w+="([^"]+)"}})? (\d+)$', node.text("/metrics"), re.MULTILINE)
+    found = re.findall(
+        rf'^{name}(?:{{\w+="([^"]+)"}})? (\d+)$', node.text("/metrics"), re.MULTILINE
+    )
     return {label: int(value) for label, value in found}
 
 
@@ -39,7 +41,10 @@ class Filler:
     def __init__(self, cluster, kinds):
         self.cluster, self.kinds, self.numbers = cluster, kinds, itertools.count()
         self.stored, self.errors = {}, Counter()
-        self.apis = [Api(node.endpoint) for node in cluster.nodes * (WRITERS // len(cluster.nodes))]
+        self.apis = [
+            Api(node.endpoint)
+            for node in cluster.nodes * (WRITERS // len(cluster.nodes))
+        ]
 
     def kind(self, number):
         return self.kinds[number % len(self.kinds)]
@@ -72,7 +77,10 @@ class Filler:
 
     def for_each(self, numbers, action):
         def run(index):
-            return [action(self.apis[index], number) for number in numbers[index :: len(self.apis)]]
+            return [
+                action(self.apis[index], number)
+                for number in numbers[index :: len(self.apis)]
+            ]
 
         with ThreadPoolExecutor(len(self.apis)) as pool:
             list(pool.map(run, range(len(self.apis))))
@@ -80,13 +88,25 @@ class Filler:
     def verify(self):
         def check(api, number):
             # Deliveries may still be on their way.
-            eventually(lambda: self.kind(number).count(api, f"unit-{number}") >= self.stored[number], said=number.__str__)
+            eventually(
+                lambda: (
+                    self.kind(number).count(api, f"unit-{number}")
+                    >= self.stored[number]
+                ),
+                said=number.__str__,
+            )
 
         self.for_each([number for number, count in self.stored.items() if count], check)
 
     def delete_half(self):
-        doomed = [number for kind in self.kinds for number in [n for n in self.stored if self.kind(n) is kind][::2]]
-        self.for_each(doomed, lambda api, number: self.kind(number).delete(api, f"unit-{number}"))
+        doomed = [
+            number
+            for kind in self.kinds
+            for number in [n for n in self.stored if self.kind(n) is kind][::2]
+        ]
+        self.for_each(
+            doomed, lambda api, number: self.kind(number).delete(api, f"unit-{number}")
+        )
         for number in doomed:
             del self.stored[number]
 
@@ -103,7 +123,12 @@ class Filler:
     def recover(self):
         self.restart()
         self.delete_half()
-        eventually(lambda: not any(self.add_unit(api) for api in self.apis), 180, lambda: self.errors, 1)
+        eventually(
+            lambda: not any(self.add_unit(api) for api in self.apis),
+            180,
+            lambda: self.errors,
+            1,
+        )
         self.verify()
         assert all(node.alive() for node in self.cluster.nodes), self.cluster.logs()
 
@@ -113,25 +138,39 @@ def small_nodes(tmp_path, memory_mib, volume_mib=None, count=3):
     cluster = Cluster(count)
     with contextlib.ExitStack() as stack:
         for node in cluster.nodes if volume_mib else []:
-            volume = stack.enter_context(disks.Disk(tmp_path / f"disk-{node.number}", volume_mib * MIB))
+            volume = stack.enter_context(
+                disks.Disk(tmp_path / f"disk-{node.number}", volume_mib * MIB)
+            )
             node.environment["LEVADA_DATA_DIR"] = str(volume.path / "data")
         peaks = stack.enter_context(memory_limit(cluster.nodes, memory_mib * MIB))
-        stack.callback(lambda: print("peak resident MiB:", [peak // MIB for peak in peaks.values()]))
+        stack.callback(
+            lambda: print(
+                "peak resident MiB:", [peak // MIB for peak in peaks.values()]
+            )
+        )
         stack.callback(cluster.close)
         stack.callback(lambda: print(cluster.logs(12)))
         yield cluster
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("names", [[name] for name in KINDS] + [list(KINDS)], ids=[*KINDS, "mixed"])
+@pytest.mark.parametrize(
+    "names", [[name] for name in KINDS] + [list(KINDS)], ids=[*KINDS, "mixed"]
+)
 def test_a_full_cluster_restarts_and_resumes(tmp_path, names):
     if reason := disks.why_not(tmp_path):
         pytest.skip(reason)
     with small_nodes(tmp_path, 512, 900) as cluster:
         filler = Filler(cluster.start(), [KINDS[name] for name in names])
         filler.fill(10)
-        uses = {use: size // MIB for use, size in gauges(cluster.nodes[0], "levada_memory_bytes").items() if size >= MIB}
-        print(f"{len(filler.stored)} units, {sum(filler.stored.values())} entries, MiB: {uses}, {filler.errors}")
+        uses = {
+            use: size // MIB
+            for use, size in gauges(cluster.nodes[0], "levada_memory_bytes").items()
+            if size >= MIB
+        }
+        print(
+            f"{len(filler.stored)} units, {sum(filler.stored.values())} entries, MiB: {uses}, {filler.errors}"
+        )
         filler.recover()
 
 
@@ -139,7 +178,9 @@ def test_only_the_account_that_has_filled_the_memory_is_rejected(tmp_path):
     with small_nodes(tmp_path, 256) as cluster:
         for node in cluster.nodes:
             # The quick build has no jemalloc.
-            node.environment["MALLOC_MMAP_THRESHOLD_"] = RELEASE_FREED_MEMORY["MALLOC_MMAP_THRESHOLD_"]
+            node.environment["MALLOC_MMAP_THRESHOLD_"] = RELEASE_FREED_MEMORY[
+                "MALLOC_MMAP_THRESHOLD_"
+            ]
         node = cluster.start().nodes[0]
         uses = gauges(node, "levada_memory_bytes")
         assert uses.keys() - TRANSIENT_USES == {kind.use for kind in KINDS.values()}
@@ -151,19 +192,38 @@ def test_only_the_account_that_has_filled_the_memory_is_rejected(tmp_path):
         def is_limited():
             filler.fill(1)
             time.sleep(1)
-            return all(gauges(node, "levada_memory_level")[""] == LIMITED for node in cluster.nodes)
+            return all(
+                gauges(node, "levada_memory_level")[""] == LIMITED
+                for node in cluster.nodes
+            )
 
         eventually(is_limited, 120, lambda: filler.errors)
-        with pytest.raises(ServiceError, match="^503 .*memory is nearly full. This account uses the most"):
+        with pytest.raises(
+            ServiceError,
+            match="^503 .*memory is nearly full. This account uses the most",
+        ):
             send(heavy, "backlog", [{}])
         quiet.sqs("CreateQueue", QueueName="quiet")
         assert send(quiet, "quiet", [{}]) == 1
-        [message] = heavy.sqs("ReceiveMessage", QueueUrl=heavy.url("backlog"))["Messages"]
-        heavy.sqs("DeleteMessage", QueueUrl=heavy.url("backlog"), ReceiptHandle=message["ReceiptHandle"])
-        heavy.sqs("SetQueueAttributes", QueueUrl=heavy.url("backlog"), Attributes={"VisibilityTimeout": "100"})
+        [message] = heavy.sqs("ReceiveMessage", QueueUrl=heavy.url("backlog"))[
+            "Messages"
+        ]
+        heavy.sqs(
+            "DeleteMessage",
+            QueueUrl=heavy.url("backlog"),
+            ReceiptHandle=message["ReceiptHandle"],
+        )
+        heavy.sqs(
+            "SetQueueAttributes",
+            QueueUrl=heavy.url("backlog"),
+            Attributes={"VisibilityTimeout": "100"},
+        )
         assert count_messages(heavy, "backlog") == 9
         report = levada("doctor", endpoint=node.endpoint, check=False).stdout
-        assert re.search(rf"Writes of account {ACCOUNT} are rejected.*Resources: table {ACCOUNT}/", report), report
+        assert re.search(
+            rf"Writes of account {ACCOUNT} are rejected.*Resources: table {ACCOUNT}/",
+            report,
+        ), report
         filler.recover()
 
 
@@ -202,13 +262,20 @@ def test_a_node_with_a_lowered_limit_says_how_much_it_needs():
         while gauges(node, "levada_memory_state_bytes")[""] < 700 * MIB:
             filler.add_unit(filler.apis[0])
         node.stop()
-        with memory_limit([node], 512 * MIB), pytest.raises(NotReady, match="needs at least") as failure:
+        with (
+            memory_limit([node], 512 * MIB),
+            pytest.raises(NotReady, match="needs at least") as failure,
+        ):
             node.start()
-        to_start_mib = int(re.search(r"With (\d+) MiB, the node starts", str(failure.value))[1])
+        to_start_mib = int(
+            re.search(r"With (\d+) MiB, the node starts", str(failure.value))[1]
+        )
         with memory_limit([node], to_start_mib * MIB):
             node.start()
             filler.apis = [Api(node.endpoint) for _ in filler.apis]
             assert "nearly full" in filler.add_unit(filler.apis[0])
             filler.verify()
             filler.delete_half()
-            eventually(lambda: gauges(node, "levada_memory_state_bytes")[""] < 400 * MIB)
+            eventually(
+                lambda: gauges(node, "levada_memory_state_bytes")[""] < 400 * MIB
+            )

@@ -18,7 +18,7 @@ from support import boto, costly
 from support.aws import arn_of, eventually, receive_one
 from support.guarded import KEYS
 from support.keys import ROOT, client, new_user
-from support.limited import CHART_MEMORY_BYTES, status_bytes
+from support.limited import CHART_LIMIT, CHART_MEMORY_BYTES, status_bytes
 from support.logs import LogGroup
 from support.models.largest import create, creating_actions, largest_request
 from support.models.service import SERVICES, Resources, load_service
@@ -125,6 +125,7 @@ def started(count=3, binary=None):
     for node in cluster.nodes:
         node.binary = binary
         node.environment |= {"LEVADA_AUTH": "enforce", "LEVADA_ROOT_ACCESS_KEY": ROOT[0], "LEVADA_ROOT_SECRET_KEY": ROOT[1]}
+        node.environment |= {} if binary else CHART_LIMIT
     with cluster:
         yield Site(cluster)
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from support.guarded import KEYS, may, may_not, policy
 from support.keys import ROOT
-from support.limited import CHART_MEMORY_BYTES, status_bytes
+from support.limited import CHART_LIMIT, CHART_MEMORY_BYTES, status_bytes
 from support.nodes import Cluster
 from support.operate import eventually, levada
 from support.quotas import throttled
@@ -255,6 +255,7 @@ def bystander(tmp_path_factory):
         cluster, stop = Cluster(3, extra_config=CONFIG.format(url=server.url)), threading.Event()
         for node in cluster.nodes:
             node.environment |= {"LEVADA_AUTH": "enforce", "LEVADA_ROOT_ACCESS_KEY": ROOT[0], "LEVADA_ROOT_SECRET_KEY": ROOT[1]}
+            node.environment |= CHART_LIMIT
             # Only the quick build uses glibc's allocator, which retains large freed blocks without this setting.
             node.environment["MALLOC_MMAP_THRESHOLD_"] = "131072"
         with cluster:

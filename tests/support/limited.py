@@ -9,6 +9,7 @@ from support.nodes import Cluster
 
 # The limit of the Helm chart.
 CHART_MEMORY_BYTES = 2 << 30
+CHART_LIMIT = {"LEVADA_MEMORY_LIMIT": str(CHART_MEMORY_BYTES)}
 GROWTH_BYTES_MAX = 1536 << 20
 # By default jemalloc keeps freed pages for ten seconds, so the peak would depend on how fast the requests arrive.
 # The quick build uses glibc's allocator, which retains large freed blocks unless its mmap threshold is fixed.
@@ -24,7 +25,7 @@ def limited_node(peak_mib, growth_bytes_max=GROWTH_BYTES_MAX):
     """Fails if the node's peak resident memory grows by more than `peak_mib`. Far above that the node aborts, which protects the machine."""
     cluster = Cluster(1)
     [node] = cluster.nodes
-    node.environment |= RELEASE_FREED_MEMORY
+    node.environment |= RELEASE_FREED_MEMORY | CHART_LIMIT
     with cluster:
         limit = status_bytes(node, "VmData") + growth_bytes_max
         resource.prlimit(node.pid, resource.RLIMIT_DATA, (limit, limit))

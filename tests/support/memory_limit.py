@@ -15,10 +15,16 @@ WATCH_INTERVAL_S = 0.05
 
 def create_cgroup(name: str, limit_bytes: int) -> Path | None:
     """Creates a child of this process's memory cgroup. Returns None where that is not permitted."""
-    lines = [line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines()]
+    lines = [
+        line.split(":", 2)
+        for line in Path("/proc/self/cgroup").read_text().splitlines()
+    ]
     own = {controllers: path.lstrip("/") for _, controllers, path in lines}
     if "memory" in own:
-        path, setting = CGROUPS / "memory" / own["memory"] / name, "memory.limit_in_bytes"
+        path, setting = (
+            CGROUPS / "memory" / own["memory"] / name,
+            "memory.limit_in_bytes",
+        )
     else:
         path, setting = CGROUPS / own.get("", "") / name, "memory.max"
     try:
@@ -36,10 +42,18 @@ def create_cgroup(name: str, limit_bytes: int) -> Path | None:
 def memory_limit(nodes: list[Node], limit_bytes: int) -> Iterator[dict[int, int]]:
     """Kills a node that exceeds the limit. Yields the peak resident size by node number. Enter it before the nodes start."""
     peaks, stop = {node.number: 0 for node in nodes}, threading.Event()
-    cgroups = {node: create_cgroup(f"levada-{os.getpid()}-{node.http_port}", limit_bytes) for node in nodes}
+    cgroups = {
+        node: create_cgroup(f"levada-{os.getpid()}-{node.http_port}", limit_bytes)
+        for node in nodes
+    }
     for node, cgroup in cgroups.items():
         if cgroup:
-            node.wrap = ["sh", "-c", 'echo $$ > "$0" && exec "$@"', str(cgroup / "cgroup.procs")]
+            node.wrap = [
+                "sh",
+                "-c",
+                'echo $$ > "$0" && exec "$@"',
+                str(cgroup / "cgroup.procs"),
+            ]
         else:
             node.environment["LEVADA_MEMORY_LIMIT"] = str(limit_bytes)
 
@@ -48,7 +62,9 @@ def memory_limit(nodes: list[Node], limit_bytes: int) -> Iterator[dict[int, int]
             for node, cgroup in cgroups.items():
                 # The node may not be running.
                 with contextlib.suppress(OSError, TypeError):
-                    peaks[node.number] = max(peaks[node.number], status_bytes(node, "VmHWM"))
+                    peaks[node.number] = max(
+                        peaks[node.number], status_bytes(node, "VmHWM")
+                    )
                     if not cgroup and peaks[node.number] > limit_bytes:
                         node.kill()
 

@@ -13,8 +13,9 @@ use levada_replica::Group;
 use levada_router::Router;
 use tokio::time::{Instant, sleep};
 
-/// The interval at which the total size of the tails is checked.
+/// The interval at which the total size of the tails is checked while it changes, and otherwise.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const IDLE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The interval between searches for old tails, and the age at which they are sealed.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
 const AGE_MAX_MS: u64 = 60_000;
@@ -31,15 +32,21 @@ const IDLE_DELAY: Duration = Duration::from_secs(1);
 
 /// Seals tails until the node stops.
 pub(crate) async fn seal_tails(router: Router) {
-    let mut searched = Instant::now();
+    let (mut searched, mut previous_total, mut is_idle) = (Instant::now(), 0, true);
     loop {
-        sleep(CHECK_INTERVAL).await;
+        sleep(if is_idle {
+            IDLE_CHECK_INTERVAL
+        } else {
+            CHECK_INTERVAL
+        })
+        .await;
         let mut groups = router.local_groups();
         groups.retain(|group| group.read(|partition| partition.format() >= FORMAT_MEMORY));
         let total: u64 = groups
             .iter()
             .map(|group| group.read(|partition| partition.size().tails))
             .sum();
+        is_idle = std::mem::replace(&mut previous_total, total) == total;
         let memory = router.memory();
         let share = if memory.level() == Level::Normal {
             STATE_SHARE

@@ -175,7 +175,7 @@ impl Broker {
         Some(Charge {
             account: growth.owner?,
             bytes,
-            is_essential: is_iam || (!growth.creates && bytes <= SMALL_UPDATE_BYTES_MAX),
+            is_essential: !growth.creates && (is_iam || bytes <= SMALL_UPDATE_BYTES_MAX),
         })
     }
 }

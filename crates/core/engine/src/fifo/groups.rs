@@ -12,13 +12,15 @@
 //!
 //! A solo group ([`crate::solo`]) has no number and is in none of the indexes. Methods that return a number promote it.
 
+mod rows;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use super::waiting::{Waiting, encode_single};
+use super::waiting::Waiting;
 use crate::rank::{DeliveryRank, RankAllocator};
 use crate::size::{Measure, StateSize, allocation, reserve_one};
-use crate::snapshot::{ChangeLog, Rows, list};
+use crate::snapshot::ChangeLog;
 use crate::solo::SoloGroups;
 
 /// A group's index in the slab.
@@ -406,72 +408,6 @@ impl Groups {
             removed.extend(self.remove_solo(position).then_some(position));
         }
         removed
-    }
-
-    /// Writes the waiting positions and the delivery rank of each changed group.
-    pub(super) fn encode(&self, rows: &mut Rows, waiting_section: u8, rank_section: u8) {
-        let changed = rows.changed_keys(&self.changes);
-        rows.within(list(waiting_section), |rows| match changed.keys() {
-            Some(names) => names
-                .filter_map(|name| Some((name, self.solos.find(name)?)))
-                .for_each(|(name, position)| encode_single(rows, name, position)),
-            None => {
-                (self.solos.iter_from(0)).for_each(|solo| encode_single(rows, solo.name, solo.key))
-            }
-        });
-        rows.put_changed(
-            list(waiting_section),
-            &self.by_name,
-            &changed,
-            |rows, name, number| {
-                self.get(*number).waiting.encode(rows, name);
-            },
-        );
-        rows.put_changed(
-            list(rank_section),
-            &self.by_name,
-            &changed,
-            |rows, name, number| {
-                let rank = self.get(*number).rank;
-                if rank != DeliveryRank::default() {
-                    rows.write((), |w| {
-                        w.bytes(name.as_bytes());
-                        w.u64(rank.after);
-                        w.u64(rank.sequence);
-                    });
-                }
-            },
-        );
-    }
-
-    /// Restores a group's rank from a snapshot. Returns `false` unless the group exists and is unblocked.
-    pub(super) fn restore_rank(&mut self, name: &str, rank: DeliveryRank) -> bool {
-        let Some(number) = self.find(name) else {
-            return false;
-        };
-        self.unindex(number);
-        self.get_mut(number).rank = rank;
-        self.index(number);
-        self.get(number).is_unblocked()
-    }
-
-    /// The sequence number of the most recently assigned `DeliveryRank`.
-    pub(super) fn last_sequence(&self) -> u64 {
-        self.rank_allocator.last
-    }
-
-    /// Restores the sequence number of the most recently assigned `DeliveryRank` from a snapshot.
-    pub(super) fn restore_last_sequence(&mut self, last: u64) {
-        self.rank_allocator.last = last;
-    }
-
-    /// Restores an in-flight message of this group from a snapshot.
-    pub(super) fn add_in_flight(&mut self, name: &str, position: u64) -> GroupNumber {
-        let number = self.find(name).unwrap_or_else(|| self.create(name));
-        self.unindex(number);
-        self.get_mut(number).insert_in_flight(position);
-        self.index(number);
-        number
     }
 
     fn get(&self, number: GroupNumber) -> &Group {

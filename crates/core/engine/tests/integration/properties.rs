@@ -1,5 +1,4 @@
-//! Compares the engine with the naive model under random commands at random times: outcomes, counts, content and
-//! wake-ups.
+//! Compares the engine with the naive model under random commands and times: outcomes, counts, content and wake-ups.
 //!
 //! Queue 1 in partition 1 sends its dead letters to queue 2 in partition 2, from which they are moved back. Each
 //! partition is compared with a copy restored after every proposal, which also tests snapshots (see `support`).

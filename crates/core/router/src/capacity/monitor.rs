@@ -7,8 +7,9 @@ use tokio::time::{Instant, sleep};
 
 use crate::Router;
 
-/// The interval at which the resident size is measured.
+/// The interval at which the resident size is measured, once it is above half of the limit and otherwise.
 const CHECK_INTERVAL: Duration = Duration::from_millis(100);
+const RELAXED_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// The interval at which usage is attributed to accounts, while the node is nearly full and otherwise.
 const FULL_USAGE_INTERVAL: Duration = Duration::from_secs(1);
 const USAGE_INTERVAL: Duration = Duration::from_secs(10);
@@ -48,7 +49,14 @@ pub async fn watch_memory(router: Router) {
             log_level(&router, level);
             (logged, logged_level) = (Some(Instant::now()), level);
         }
-        sleep(CHECK_INTERVAL).await;
+        let is_relaxed =
+            !is_nearly_full && router.memory().resident() < router.memory().limit() / 2;
+        sleep(if is_relaxed {
+            RELAXED_CHECK_INTERVAL
+        } else {
+            CHECK_INTERVAL
+        })
+        .await;
     }
 }
 

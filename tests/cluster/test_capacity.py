@@ -258,13 +258,13 @@ def test_a_node_that_missed_the_growth_catches_up_within_its_limit(tmp_path):
 @pytest.mark.slow
 def test_a_node_with_a_lowered_limit_says_how_much_it_needs():
     with Cluster(1) as cluster:
-        [node], filler = cluster.nodes, Filler(cluster, [KINDS["large-items"]])
+        [node], filler = cluster.nodes, Filler(cluster, [KINDS["indexes"]])
         while gauges(node, "levada_memory_state_bytes")[""] < 700 * MIB:
-            filler.add_unit(filler.apis[0])
+            assert not filler.add_unit(filler.apis[0])
         node.stop()
         with (
             memory_limit([node], 512 * MIB),
-            pytest.raises(NotReady, match="needs at least") as failure,
+            pytest.raises(NotReady, match="needs about") as failure,
         ):
             node.start()
         to_start_mib = int(

@@ -102,7 +102,7 @@ impl AppliedState {
                     (loaded.state, loaded.last, loaded.membership);
                 state.clock.observe(state.partition.last_applied_at());
                 state.memory.reset(&state.partition);
-                memory::check_state_fits(&host.memory)?;
+                memory::check_state_fits(&host.memory, || 0)?;
             }
             None if checkpoints.partitions().contains(&id) => checkpoints.remove(id)?,
             None => {}
@@ -233,7 +233,21 @@ impl AppliedState {
         self.events.add(effects);
         self.events.due(state.partition.next_due());
         state.memory.update(&state.partition);
-        memory::check_state_fits(&self.host.memory)?;
+        memory::check_state_fits(&self.host.memory, || {
+            // Assumes that the remaining entries add as much as those since the checkpoint have.
+            let applied = index.saturating_sub(self.checkpoint_indexes().newest.unwrap_or(0));
+            let remaining = self
+                .log
+                .bounds(self.id)
+                .map_or(0, |(_, last)| last.saturating_sub(index));
+            state
+                .memory
+                .usage()
+                .memory
+                .saturating_sub(state.memory.checkpointed)
+                / applied.max(1)
+                * remaining
+        })?;
         Ok(outcomes)
     }
 

@@ -61,6 +61,8 @@ pub(crate) mod error_code {
 
 /// Delay before a snapshot is retried for a node with a full disk.
 const DISK_FULL_RETRY_DELAY: Duration = Duration::from_secs(4);
+/// The longest delay before a snapshot is sent again to a member that is down.
+const PEER_DOWN_RETRY_DELAY: Duration = Duration::from_secs(60);
 
 pub(crate) type RpcError = RPCError<TypeConfig>;
 type BoxFuture<'a, T> = futures::future::BoxFuture<'a, T>;
@@ -291,6 +293,13 @@ impl RaftNetworkV2<TypeConfig> for Connection {
             // Back off if the member's disk is full. The snapshot has been dropped, so no blocks stay pinned meanwhile.
             if self.is_disk_full.swap(false, Ordering::Relaxed) {
                 tokio::time::sleep(DISK_FULL_RETRY_DELAY).await;
+            } else if result.is_err() {
+                // Each attempt copies the partition's unsaved changes, so none is made while the member is down.
+                let mut state = self.peer.state();
+                let is_up = state.wait_for(|state| *state == levada_rpc::PeerState::Up);
+                let _in_time = tokio::time::timeout(PEER_DOWN_RETRY_DELAY, is_up)
+                    .await
+                    .is_ok();
             }
             result
         };

@@ -93,6 +93,8 @@ pub const MALFORMED: u32 = 204;
 pub const UNREADABLE: u32 = 205;
 /// Error code: an object in tiered storage cannot be read.
 pub const TIER_UNREADABLE: u32 = 220;
+/// Tells a peer that several accounts use the cluster.
+pub const REPORT_SHARING: u32 = 221;
 
 /// The error for a request that cannot be decoded.
 pub fn malformed(error: impl std::fmt::Display) -> RemoteError {

@@ -107,8 +107,10 @@ pub(crate) async fn handle(
                 return response::closing(call.fail(error.into()).await);
             }
         };
-    let _in_progress = gateway.turnstile.enter(account, body.bytes.len()).await;
     let request = call.route.read(&gateway.apis, &head, &body.bytes);
+    let mut turn = gateway
+        .take_turn(account, call.route.action_name(), body.bytes.len())
+        .await;
     if let (Ok(Claim::BeforeStartup), Err(error)) = (&claim, &request) {
         return call.fail(error.clone().into()).await;
     }
@@ -131,7 +133,11 @@ pub(crate) async fn handle(
         .and_then(|(service, cx)| cx.host.dispatch(service, cx, request?));
     // A long poll waits for up to 20 s, and must not hold its request meanwhile.
     drop((head, body));
-    let result = async { pending?.await }.await;
+    let execution = async { pending?.await };
+    let result = match turn.write.take() {
+        Some(slot) => Box::pin(slot.run(execution)).await,
+        None => execution.await,
+    };
     call.finish(&caller, result).await
 }
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use levada_broker::RouteError;
-use levada_capacity::{MemoryPool, Turnstile};
+use levada_capacity::MemoryPool;
 use levada_host::web::hostnames::url_host;
 use levada_host::{Host, Process};
 use levada_identity::Identity;
@@ -15,6 +15,7 @@ use crate::admin::Admin;
 use crate::audit::Audit;
 use crate::browsers::Browsers;
 use crate::console::Console;
+use crate::fairness::Fairness;
 use crate::metrics::RequestMetrics;
 use crate::options::GatewayOptions;
 
@@ -27,7 +28,7 @@ pub struct Gateway {
     host: SetOnce<Arc<Host>>,
     /// The memory pool and the shutdown signal, to be shared with the [`Host`].
     pub process: Process,
-    pub(crate) turnstile: Turnstile,
+    pub(crate) fairness: Fairness,
     /// Notified when a client requests the reset of a development node.
     pub reset_requested: tokio::sync::Notify,
     pub(crate) audit: Option<Arc<Audit>>,
@@ -68,7 +69,7 @@ impl Gateway {
             apis,
             host: SetOnce::new(),
             process: Process::new(memory),
-            turnstile: Turnstile::new(std::thread::available_parallelism().map_or(1, usize::from)),
+            fairness: Fairness::new(std::thread::available_parallelism().map_or(1, usize::from)),
             reset_requested: tokio::sync::Notify::new(),
             operator_token: OnceLock::new(),
             admin,
@@ -84,6 +85,7 @@ impl Gateway {
             audit.attach(host.broker().clone());
             let _ = host.auditor.set(audit.clone());
         }
+        self.fairness.sharing.attach(host.broker());
         let _ = self.host.set(host);
     }
 

@@ -18,6 +18,7 @@ mod deployments;
 mod dispatch;
 mod emulators;
 mod endpoints;
+mod fairness;
 mod front;
 pub mod limits;
 mod listener;

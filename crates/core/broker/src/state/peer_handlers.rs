@@ -48,14 +48,17 @@ pub enum Channel {
     Traffic,
     /// Reports that deliveries to a destination are failing or have recovered.
     DeliveryStatus,
+    /// Reports that the sending node serves several accounts.
+    Sharing,
 }
 
 impl Channel {
-    pub(crate) const ALL: [Self; 2] = [Self::Traffic, Self::DeliveryStatus];
+    pub(crate) const ALL: [Self; 3] = [Self::Traffic, Self::DeliveryStatus, Self::Sharing];
 
     pub(crate) const fn method(self) -> u32 {
         match self {
             Self::Traffic => method::REPORT_TRAFFIC,
+            Self::Sharing => method::REPORT_SHARING,
             Self::DeliveryStatus => method::DELIVERY_STATUS,
         }
     }

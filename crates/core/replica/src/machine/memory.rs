@@ -65,7 +65,7 @@ pub fn memory_shortage(pool: &MemoryPool, state_bytes: u64) -> String {
     // The loaded state may have been smaller than its estimate.
     let to_start = MemoryPool::limit_to_start(state_bytes).max(pool.limit() / 4 * 5);
     format!(
-        "this node's data needs at least {} MiB of memory, which its limit of {} MiB cannot hold. Raise the limit (memory_limit, or that of the container) to {} MiB to accept writes. \
+        "this node's data needs about {} MiB of memory, which its limit of {} MiB cannot hold. Raise the limit (memory_limit, or that of the container) to {} MiB to accept writes. \
          With {} MiB, the node starts but rejects writes: delete or purge what `levada doctor` lists, and then lower the limit again",
         state_bytes >> 20,
         pool.limit() >> 20,
@@ -110,14 +110,19 @@ pub(super) fn load_within_limit<T>(
 }
 
 /// Fails once the state alone exceeds the pool. That takes a log that was written under a higher limit, or under none.
-pub(super) fn check_state_fits(pool: &MemoryPool) -> io::Result<()> {
-    match pool.state().memory {
-        bytes if bytes > pool.size() => Err(io::Error::new(
-            io::ErrorKind::OutOfMemory,
-            memory_shortage(pool, bytes),
-        )),
-        _ => Ok(()),
+/// `still_to_come` estimates the memory that the rest of the log will add.
+pub(super) fn check_state_fits(
+    pool: &MemoryPool,
+    still_to_come: impl FnOnce() -> u64,
+) -> io::Result<()> {
+    let bytes = pool.state().memory;
+    if bytes <= pool.size() {
+        return Ok(());
     }
+    Err(io::Error::new(
+        io::ErrorKind::OutOfMemory,
+        memory_shortage(pool, bytes + still_to_come()),
+    ))
 }
 
 /// Waits while too many blocks are only in memory.

@@ -190,7 +190,8 @@ def overload() -> None:
             body, headers = Client(node.endpoint, access_key=ACCOUNT)._request(
                 "SendMessage", message
             )
-            stop, results = multiprocessing.Event(), multiprocessing.Queue()
+            stop = multiprocessing.Event()
+            results: Any = multiprocessing.Queue()
             ports, request = (
                 [node.http_port for node in cluster.nodes],
                 raw.request("POST", "/", headers, body),
@@ -218,7 +219,6 @@ def lists() -> None:
         api.sqs("CreateQueue", QueueName=name, tags={"team": "a"})
         api.logs("CreateLogGroup", logGroupName=name)
         api.boto("sns").create_topic(Name=name)
-        api.boto("ssm").put_parameter(Name=name, Value="v", Type="String")
 
     with Cluster(1) as cluster:
         [node] = cluster.nodes
@@ -237,7 +237,6 @@ def lists() -> None:
             "DescribeLogGroups": lambda: boto("logs").describe_log_groups(
                 logGroupNamePrefix="r005"
             ),
-            "DescribeParameters": boto("ssm").describe_parameters,
             "GetResources": boto("resourcegroupstaggingapi").get_resources,
         }
         costs: dict[str, list[str]] = {name: [] for name in calls}

@@ -68,6 +68,8 @@ pub const REPORT_TRAFFIC: u32 = 111;
 pub const DELIVERY_STATUS: u32 = 112;
 /// Searches the message trace events that a member has recorded.
 pub const SEARCH_TRACES: u32 = 113;
+/// Tells a peer that several accounts use the cluster.
+pub const REPORT_SHARING: u32 = 114;
 /// Requests that the leader upload blocks to tiered storage, because the caller exceeds its local storage limit.
 pub const TIER_LIMIT: u32 = 120;
 /// Returns the state of tiered storage on a node.
@@ -93,8 +95,6 @@ pub const MALFORMED: u32 = 204;
 pub const UNREADABLE: u32 = 205;
 /// Error code: an object in tiered storage cannot be read.
 pub const TIER_UNREADABLE: u32 = 220;
-/// Tells a peer that several accounts use the cluster.
-pub const REPORT_SHARING: u32 = 221;
 
 /// The error for a request that cannot be decoded.
 pub fn malformed(error: impl std::fmt::Display) -> RemoteError {

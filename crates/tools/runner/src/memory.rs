@@ -111,14 +111,16 @@ impl Memory {
     /// Samples all watched groups periodically.
     pub(crate) async fn run_sampler(self: Arc<Self>) {
         let mut pause = MEMORY_SAMPLE_INTERVAL;
-        for round in 1_u64.. {
+        let mut round = 0_u64;
+        loop {
             sleep(pause).await;
+            round += 1;
             let started = Instant::now();
             let running: Vec<_> = {
                 let all = self.watched.lock().unwrap_or_else(PoisonError::into_inner);
                 let alive = all.iter().filter_map(Weak::upgrade);
                 alive
-                    .filter(|one| one.needs_sample() || round % IDLE_ROUNDS == 0)
+                    .filter(|one| one.needs_sample() || round.is_multiple_of(IDLE_ROUNDS))
                     .collect()
             };
             if running.is_empty() {

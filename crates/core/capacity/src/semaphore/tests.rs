@@ -1,3 +1,5 @@
+//! Tests of the shares of accounts and classes.
+
 use futures::FutureExt as _;
 
 use super::*;

@@ -157,7 +157,10 @@ impl Partition {
             }
             let is_catalog = row.0.first() == Some(&(Table::Catalog as u8));
             // The catalog's rows depend on each other, and a head must be complete.
-            if part_bytes >= MEASURED_PART_BYTES && !is_catalog && head.len() % HEAD_ROWS == 0 {
+            if part_bytes >= MEASURED_PART_BYTES
+                && !is_catalog
+                && head.len().is_multiple_of(HEAD_ROWS)
+            {
                 part.measure();
                 total = total + part.size();
                 (part, part_bytes) = (Self::new(id), 0);

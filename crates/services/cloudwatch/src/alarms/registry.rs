@@ -131,7 +131,7 @@ impl<'a> Alarms<'a> {
     }
 
     pub(crate) fn of_type(self, alarm_type: AlarmType) -> impl Iterator<Item = Alarm> + use<'a> {
-        let names = self.names(&[alarm_type], None).into_iter();
+        let names = self.names(&[alarm_type], None);
         names
             .filter_map(move |name| self.get(&name))
             .filter(move |alarm| alarm.settings.alarm_type() == alarm_type)

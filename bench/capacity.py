@@ -212,7 +212,7 @@ def overload() -> None:
 
 
 def lists() -> None:
-    """The CPU time of a first page, with 1,000 and with 10,000 resources of each kind."""
+    """The CPU time of a first page, with 500 and with 5,000 resources of each kind."""
 
     def create(api: Api, number: int) -> None:
         name = f"r{number:05}"
@@ -225,7 +225,7 @@ def lists() -> None:
         boto = Api(node.endpoint).boto
         named = {
             "Namespace": "AWS/SQS",
-            "Dimensions": [{"Name": "QueueName", "Value": "r00500"}],
+            "Dimensions": [{"Name": "QueueName", "Value": "r00400"}],
         }
         calls: dict[str, Callable[[], object]] = {
             "ListMetrics": boto("cloudwatch").list_metrics,
@@ -235,12 +235,12 @@ def lists() -> None:
             "ListQueues": lambda: boto("sqs").list_queues(MaxResults=100),
             "ListTopics": boto("sns").list_topics,
             "DescribeLogGroups": lambda: boto("logs").describe_log_groups(
-                logGroupNamePrefix="r005"
+                logGroupNamePrefix="r004"
             ),
             "GetResources": boto("resourcegroupstaggingapi").get_resources,
         }
         costs: dict[str, list[str]] = {name: [] for name in calls}
-        for numbers in (range(1_000), range(1_000, 10_000)):
+        for numbers in (range(500), range(500, 5_000)):
             in_parallel(cluster, numbers, create)
             for name, call in calls.items():
                 before = node.cpu_s()

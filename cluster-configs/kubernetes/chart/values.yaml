@@ -67,7 +67,7 @@ tiering:
   localSeconds: null
   # Data moves earlier if a pod stores more stream data than this, such as 10Gi. Defaults to no limit.
   localSize: null
-  # Size of each pod's in-memory read cache, from 16Mi to 4Gi. Defaults to 128Mi.
+  # Size of each pod's in-memory read cache, from 16Mi to 4Gi. Defaults to 128Mi. At most 4% of the memory limit is used.
   cacheSize: null
 
 # Resources of the Levada container.

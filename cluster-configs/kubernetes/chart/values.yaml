@@ -67,7 +67,8 @@ tiering:
   localSeconds: null
   # Data moves earlier if a pod stores more stream data than this, such as 10Gi. Defaults to no limit.
   localSize: null
-  # Size of each pod's in-memory read cache, from 16Mi to 4Gi. Defaults to 128Mi. At most 4% of the memory limit is used.
+  # Size of each pod's in-memory read cache, from 16Mi to 4Gi. Defaults to 128Mi.
+  # The cache takes at most 4% of the memory limit.
   cacheSize: null
 
 # Resources of the Levada container.

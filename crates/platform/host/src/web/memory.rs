@@ -214,3 +214,60 @@ impl RequestBudget<'_> {
             .map_err(|_| Full)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn reservation_is_limited_by_connection_and_process_budgets() {
+        let pool = MemoryPool::default();
+        // Bodies can take 24 bytes, and one account about half of that.
+        pool.work(Work::Bodies).resize(|_| 48);
+        let connections = [(); 2].map(|()| ConnectionLimit::new(Work::Bodies, 10));
+        let [one, other] = connections.each_ref().map(|own| own.budget(&pool, true));
+        let mut share = one.take(6).unwrap();
+        share.join(one.take(4).unwrap());
+        assert_eq!(one.take(1).unwrap_err(), Full);
+        assert_eq!(
+            other.take(6).unwrap_err(),
+            Full,
+            "the account's share is exhausted"
+        );
+        let rest = other.take(4).unwrap();
+        drop(share);
+        assert!(
+            one.take(100).is_ok(),
+            "an oversized request is charged the connection's whole budget"
+        );
+        drop(rest);
+        assert_eq!(pool.work(Work::Bodies).held(), 0);
+    }
+
+    #[test]
+    fn bytes_above_the_estimate_are_charged() {
+        let (connection, pool) = (ConnectionLimit::for_responses(), MemoryPool::default());
+        let budget = connection.budget(&pool, false);
+        let mut share = None;
+        budget.correct(&mut share, 10, SMALL_BYTES_MAX);
+        assert!(share.is_none());
+        budget.correct(&mut share, 10, SMALL_BYTES_MAX + 1);
+        assert_eq!(pool.work(Work::Responses).held(), SMALL_BYTES_MAX + 1);
+        budget.correct(&mut share, SMALL_BYTES_MAX + 1, 100_000);
+        assert_eq!(pool.work(Work::Responses).held(), 100_000);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn response_waits_for_memory_until_timeout() {
+        let connection = ConnectionLimit::new(Work::Responses, 1 << 20);
+        let pool = MemoryPool::default();
+        let budget = connection.budget(&pool, false);
+        assert!(budget.wait_for(SMALL_BYTES_MAX).await.unwrap().is_none());
+        let first = budget.wait_for(1 << 20).await.unwrap();
+        let (second, ()) = tokio::join!(budget.wait_for(1 << 20), async { drop(first) });
+        assert!(second.unwrap().is_some());
+        let held = budget.wait_for(1 << 20).await.unwrap();
+        assert!(held.is_some());
+        assert_eq!(budget.wait_for(1 << 20).await.unwrap_err(), Full);
+    }
+}

@@ -117,10 +117,7 @@ impl Taggable for Pipes {
             arn: row.arn,
             tags: row.tags,
         });
-        Box::pin(ready(Ok(all
-            .filter(|each| Some(each.name.as_str()) > after)
-            .take(limit)
-            .collect())))
+        Box::pin(ready(Ok(all.take(limit).collect())))
     }
 
     fn request(&self, arn: &Arn<'_>, change: &TagChange) -> Option<http::Request<Bytes>> {

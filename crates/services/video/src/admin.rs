@@ -52,16 +52,11 @@ pub(crate) async fn call(call: AdminCall<'_>, store: &Store) -> AdminResult {
 
 /// A page of video streams.
 async fn list(call: AdminCall<'_>, scope: &Scope, store: &Store, request: &Request) -> Value {
-    let after = request.after.as_deref().unwrap_or_default();
-    let mut all = Vec::from_iter(VideoStream::list(
-        &scope.broker,
-        scope.account,
-        &scope.region,
-        None,
-    ));
-    all.retain(|row| after.is_empty() || row.name.as_str() > after);
-    all.retain(|row| call.may_list(&key(scope, &row.name).arn(row.created_ms)));
-    all.truncate(PAGE);
+    let after = request.after.as_deref();
+    let all: Vec<_> = VideoStream::list(&scope.broker, scope.account, &scope.region, after)
+        .filter(|row| call.may_list(&key(scope, &row.name).arn(row.created_ms)))
+        .take(PAGE)
+        .collect();
     let last = all.last().filter(|_| all.len() == PAGE);
     let last = last.map(|row| row.name.clone());
 

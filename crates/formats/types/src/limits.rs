@@ -62,6 +62,7 @@ pub const METADATA_BYTES_DEFAULT: u64 = 384 * 1_024 * 1_024;
 pub fn overdraft_limit(quota: u64) -> u64 {
     quota.saturating_add(quota.max(1 << 20))
 }
+
 /// Characters in a tag's key.
 pub const TAG_KEY_LEN_MAX: usize = 128;
 /// Characters in a tag's value.

@@ -1,7 +1,7 @@
 //! Counts the memory of the state, and what the next checkpoint has to write.
 //!
 //! Each structure implements [`Measure`] in constant time, from its length and from running totals. Sizes depend on a
-//! replica's history, so no command may depend on them. `tests/integration/sizes.rs` compares them with the allocator.
+//! replica's history, so no command may depend on them. `tests/integration/sizes/` compares them with the allocator.
 
 mod resources;
 

@@ -226,6 +226,11 @@ impl MemoryPool {
         ((size + RESERVE_BYTES_MIN) / 7 * 8).max(MEMORY_LIMIT_MIN)
     }
 
+    /// The bound of one task's memory: `bytes_max`, or one of `parts` parts of the pool if that is less.
+    pub fn scale(&self, bytes_max: usize, parts: u64) -> usize {
+        (self.size() / parts).min(bytes_max as u64) as usize
+    }
+
     /// The most that a cache may hold.
     pub fn allowance(&self, cache: Cache) -> usize {
         let (parts, bytes_max) = cache.share();

@@ -16,7 +16,7 @@ use tracing::warn;
 
 use crate::publisher::stored::send_page;
 
-/// Maximum total size of one page's copies.
+/// Maximum total size of one page's copies. Together, the pages take at most a sixteenth of the memory pool.
 const PAGE_BYTES_MAX: usize = 32 << 20;
 const CONCURRENT_PAGES_MAX: usize = 8;
 /// Fan-outs slow down while this many delivery queues wait for a worker, because each waiting queue uses memory.
@@ -85,9 +85,12 @@ impl FanOutWorker<'_> {
             return Ok(DRAIN_DELAY);
         }
         let record = broker.topics().fan_out_record(pending).await?;
+        let bytes_max = broker
+            .memory()
+            .scale(PAGE_BYTES_MAX, 16 * CONCURRENT_PAGES_MAX as u64);
         let mut size = self
             .page_max
-            .min(PAGE_BYTES_MAX / record.payload.len().max(1));
+            .min((bytes_max / record.payload.len().max(1)).max(1));
         loop {
             let page = broker.topics().fan_out_page(pending, size).await?;
             let has_pushes = page

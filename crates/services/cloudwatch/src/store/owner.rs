@@ -8,12 +8,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use levada_broker::{Broker, RouteError};
-use levada_capacity::{StateGauge, StateUsage};
+use levada_capacity::{StateGauge, StateUsage, Work};
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::builtin;
 use crate::limits::{
-    DAY_MS, MINUTE_MS, READ_BYTES_MAX, RETENTION_1H_DAYS, RETENTION_1M_DAYS, RETENTION_5M_DAYS,
+    CHUNK_CACHE_BYTES_MAX, DAY_MS, MINUTE_MS, READ_BYTES_MAX, RETENTION_1H_DAYS, RETENTION_1M_DAYS,
+    RETENTION_5M_DAYS,
 };
 use crate::point::Point;
 use crate::series::Series;
@@ -232,7 +233,10 @@ impl Owner {
 
     async fn read(&self, queries: Vec<Query>) -> Result<Reply, RouteError> {
         let state = self.current().await?;
-        let mut chunks = crate::store::runs::ChunkCache::default();
+        let memory = self.broker.memory();
+        let mut chunks =
+            crate::store::runs::ChunkCache::new(memory.scale(CHUNK_CACHE_BYTES_MAX, 32));
+        let mut counted = memory.work(Work::Reads).charge(None, 0);
         let (mut bytes, mut may_be_incomplete) = (0, false);
         let mut results = Vec::with_capacity(queries.len());
         for query in queries {
@@ -240,7 +244,8 @@ impl Owner {
             may_be_incomplete |= state.head().names.may_have_rejected(&series);
             let periods = self.find(&state, &mut chunks, &series, query).await?;
             bytes += periods.values().map(Point::memory_bytes).sum::<usize>();
-            if bytes > READ_BYTES_MAX.min((self.broker.memory().size() / 16) as usize) {
+            counted.resize(bytes + chunks.bytes);
+            if bytes > memory.scale(READ_BYTES_MAX, 16) {
                 return Ok(too_large());
             }
             // Yield explicitly: a read has thousands of queries, which may all be served from memory without awaiting.

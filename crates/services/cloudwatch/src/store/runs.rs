@@ -8,8 +8,8 @@ use bytes::Bytes;
 use levada_broker::RouteError;
 
 use crate::limits::{
-    CACHED_DIRECTORIES_MAX, CHUNK_CACHE_BYTES_MAX, DAY, HOUR, LOG_APPEND_BYTES, RETENTION_1H_DAYS,
-    RETENTION_1M_DAYS, RETENTION_5M_DAYS, RUNS_PER_HOUR_MAX, SERIES_PER_CHUNK,
+    CACHED_DIRECTORIES_MAX, DAY, HOUR, LOG_APPEND_BYTES, RETENTION_1H_DAYS, RETENTION_1M_DAYS,
+    RETENTION_5M_DAYS, RUNS_PER_HOUR_MAX, SERIES_PER_CHUNK,
 };
 use crate::point::Point;
 use crate::store::head::{FrozenHour, Index, Level, SortedRun, minute_of};
@@ -25,13 +25,21 @@ const FLUSH_DELAY_MINUTES: u64 = 2;
 #[derive(Default)]
 pub(crate) struct ChunkCache {
     cached: BTreeMap<(Level, u64), Arc<Chunk>>,
-    bytes: usize,
+    pub(crate) bytes: usize,
+    bytes_max: usize,
 }
 
 impl ChunkCache {
+    pub(crate) fn new(bytes_max: usize) -> Self {
+        Self {
+            bytes_max,
+            ..Self::default()
+        }
+    }
+
     fn insert(&mut self, key: (Level, u64), chunk: Arc<Chunk>) {
-        if self.bytes > CHUNK_CACHE_BYTES_MAX {
-            *self = Self::default();
+        if self.bytes > self.bytes_max {
+            *self = Self::new(self.bytes_max);
         }
         let points = chunk
             .points

@@ -16,7 +16,7 @@ use super::lease::Lease;
 use super::limiter::{BatchStats, Limiter};
 use super::receiver::Receiver;
 use super::{QueueHandler, QueueSettings, QueueSource};
-use crate::limits::{BatchLimit, ROUTE_BYTES_MAX};
+use crate::limits::{BatchLimit, route_bytes_max};
 use crate::retry::RetryPolicy;
 use crate::supervisor::resume_panic;
 use crate::worker::{ConfigSource, Worker, run};
@@ -83,7 +83,7 @@ impl<H: QueueHandler, S: ConfigSource<Config = H::Config> + Send + 'static> Poll
                 .limiter
                 .capacity(&settings.concurrency, self.tasks.len())
                 == 0
-                || self.bytes >= ROUTE_BYTES_MAX;
+                || self.bytes >= route_bytes_max(&self.shared.host);
             let until = self.backoff.as_ref().map(|backoff| backoff.until);
             let finished = match until.filter(|until| Instant::now() < *until) {
                 _ if is_full => self.tasks.join_next().await,

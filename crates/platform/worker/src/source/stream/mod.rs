@@ -21,7 +21,7 @@ use tokio::sync::Semaphore;
 use self::driver::Driver;
 use self::handler::{ShardHandler, StreamReader};
 use self::shard_task::RouteState;
-use crate::limits::ROUTE_BYTES_MAX;
+use crate::limits::route_bytes_max;
 use crate::worker::ConfigSource;
 
 /// Runs while `configs` has a configuration, and then waits for the batches in flight.
@@ -35,7 +35,7 @@ where
         reader,
         configs,
         handler,
-        memory: Semaphore::new(ROUTE_BYTES_MAX),
+        memory: Semaphore::new(route_bytes_max(host)),
     });
     driver.run().await;
 }

@@ -16,7 +16,7 @@ use super::cursor::{EXPANSION, ShardSource, memory_needed};
 use super::handler::{ShardBatch, ShardHandler, Stop, StreamReader};
 use super::schedule::Wait;
 use crate::commit::Settled;
-use crate::limits::{BatchLimit, ROUTE_BYTES_MAX};
+use crate::limits::{BatchLimit, route_bytes_max};
 use crate::worker::ConfigSource;
 
 /// The pause after an error, and between checks of a denied source.
@@ -30,7 +30,7 @@ pub(super) struct RouteState<S, H> {
     pub(super) reader: StreamReader,
     pub(super) configs: S,
     pub(super) handler: H,
-    /// A permit for each byte of [`ROUTE_BYTES_MAX`].
+    /// A permit for each byte of [`route_bytes_max`].
     pub(super) memory: Semaphore,
 }
 
@@ -97,7 +97,9 @@ impl<S: ConfigSource, H: ShardHandler<S>> RouteState<S, H> {
         let shards = task.stream.open_shards().len().max(1);
         let limit = BatchLimit {
             records: unread.max(1).min(full.records as u64) as usize,
-            bytes: full.bytes.min(ROUTE_BYTES_MAX / EXPANSION / shards),
+            bytes: full
+                .bytes
+                .min(route_bytes_max(&self.host) / EXPANSION / shards),
         };
         let mut source = ShardSource::new(broker, shard, from);
         let (_share, mut read) = tokio::select! {
@@ -162,7 +164,7 @@ impl<S: ConfigSource, H: ShardHandler<S>> RouteState<S, H> {
         limit: BatchLimit,
         admission: Option<OwnedSemaphorePermit>,
     ) -> Result<(Option<SemaphorePermit<'_>>, Buffer<ShardRead>), RouteError> {
-        let needed = memory_needed(stream, limit).min(ROUTE_BYTES_MAX);
+        let needed = memory_needed(stream, limit).min(route_bytes_max(&self.host));
         let mut share = self.memory.acquire_many(needed as u32).await.ok();
         let input = &self.host.memory.input;
         let memory = input.acquire(self.reader.owner, needed).await;

@@ -203,6 +203,10 @@ def test_only_the_account_that_has_filled_the_memory_is_rejected(tmp_path):
             match="^503 .*memory is nearly full. This account uses the most",
         ):
             send(heavy, "backlog", [{}])
+        rejected = gauges(node, "levada_capacity_rejections_total")["memory"]
+        with pytest.raises(ServiceError, match="memory is nearly full"):
+            heavy.sqs("CreateQueue", QueueName="another")
+        assert gauges(node, "levada_capacity_rejections_total")["memory"] > rejected
         quiet.sqs("CreateQueue", QueueName="quiet")
         assert send(quiet, "quiet", [{}]) == 1
         [message] = heavy.sqs("ReceiveMessage", QueueUrl=heavy.url("backlog"))[

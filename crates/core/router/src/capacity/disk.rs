@@ -65,7 +65,9 @@ impl Router {
         self.route(partition)
             .is_some_and(|route| route.is_healthy())
             && self.has_space(partition)
-            && self.check_memory(partition, Demand::New(None)).is_ok()
+            && self
+                .rejecting_memory_level(partition, Demand::New(None))
+                .is_none()
     }
 
     /// Whether the partition can store new messages without using any node's reserve.

@@ -114,30 +114,39 @@ impl Router {
     /// Checks that every replica of the partition has memory for a write. Unlike a full disk, a node cannot be left behind,
     /// because it would then exceed its limit while it catches up.
     pub fn check_memory(&self, partition: PartitionId, demand: Demand) -> Result<(), RouteError> {
+        match self.rejecting_memory_level(partition, demand) {
+            Some(level) => Err(self.reject_for_memory(level)),
+            None => Ok(()),
+        }
+    }
+
+    fn reject_for_memory(&self, level: Level) -> RouteError {
+        self.shared
+            .capacity
+            .rejected_for_memory
+            .fetch_add(1, Relaxed);
+        RouteError::MemoryFull {
+            only_heaviest: level == Level::Limited,
+        }
+    }
+
+    /// The memory level of a replica that would reject the write.
+    fn rejecting_memory_level(&self, partition: PartitionId, demand: Demand) -> Option<Level> {
         if !self.is_any_memory_limited() {
-            return Ok(());
+            return None;
         }
         let replicas = self.replica_set(partition);
         let reports = self.shared.capacity.reports();
-        for node in replicas {
+        replicas.into_iter().find_map(|node| {
             let report = reports.get(&node);
             let level = if node == self.node() {
                 self.memory().level()
             } else {
-                report.map_or(Level::Normal, |report| {
-                    Level::from_number(report.memory_level)
-                })
+                Level::from_number(report?.memory_level)
             };
-            if level.rejects(
-                demand,
-                report.map_or(&[], |report| &report.heaviest_in_memory),
-            ) {
-                return Err(RouteError::MemoryFull {
-                    only_heaviest: level == Level::Limited,
-                });
-            }
-        }
-        Ok(())
+            let heaviest = report.map_or(&[][..], |report| &report.heaviest_in_memory);
+            level.rejects(demand, heaviest).then_some(level)
+        })
     }
 
     /// Checks that every replica of the partition can add `bytes` at once, and still accept writes.
@@ -151,9 +160,8 @@ impl Router {
         let fits = peers.chain([&own]).all(|report| {
             Level::of_state(report.state_bytes + bytes, report.state_limit_bytes) < Level::Limited
         });
-        fits.then_some(()).ok_or(RouteError::MemoryFull {
-            only_heaviest: false,
-        })
+        fits.then_some(())
+            .ok_or_else(|| self.reject_for_memory(Level::Full))
     }
 
     /// Whether receives must not enlarge the state, because some node has no memory left.
@@ -204,16 +212,14 @@ impl Router {
             Growth::Data(resource) => Demand::New(self.owner_of(resource)),
             Growth::Essential | Growth::None => Demand::Essential,
         };
-        let capacity = &self.shared.capacity;
-        let count = |counter: &AtomicU64| _ = counter.fetch_add(1, Relaxed);
-        self.check_memory(partition, demand)
-            .inspect_err(|_| count(&capacity.rejected_for_memory))?;
+        self.check_memory(partition, demand)?;
         // Consumers renew their leases with small writes, which the reserve can hold.
         if has_space || (demand == Demand::Essential && command.footprint() < SMALL_WRITE_BYTES) {
             return Ok(());
         }
-        self.check_disk(partition, demand)
-            .inspect_err(|_| count(&capacity.rejected_for_disk))
+        self.check_disk(partition, demand).inspect_err(|_| {
+            self.shared.capacity.rejected_for_disk.fetch_add(1, Relaxed);
+        })
     }
 
     /// Runs `write`, which proposes `command`, if the partition can hold the command and once the window has room for it.

@@ -90,10 +90,11 @@ impl Finding {
     }
 }
 
-/// Returns the finding for an amount of free disk space. `subject` is the prefix of its message.
-pub fn check_free_space(free_bytes: u64, subject: &str) -> Finding {
+/// Returns the finding for an amount of free disk space. `subject` is the prefix of its message. A running node
+/// `is_rejecting` writes earlier, because it subtracts what it has yet to write.
+pub fn check_free_space(free_bytes: u64, is_rejecting: bool, subject: &str) -> Finding {
     let mib = free_bytes / (1024 * 1024);
-    if free_bytes < FREE_SPACE_RESERVE_BYTES {
+    if is_rejecting || free_bytes < FREE_SPACE_RESERVE_BYTES {
         Finding::problem(format!(
             "{subject}: the disk is full ({mib} MiB free). Sends are rejected unless a majority has space, so do not stop another node; free up disk space, or receive and delete messages"
         ))
@@ -127,7 +128,7 @@ pub fn inspect(dir: &Path, keys: Option<&MasterKeys>) -> Vec<Finding> {
         )));
     }
     match Space::for_path(dir) {
-        Ok(space) => findings.push(check_free_space(space.free_bytes, "disk")),
+        Ok(space) => findings.push(check_free_space(space.free_bytes, false, "disk")),
         Err(error) => findings.push(Finding::problem(format!(
             "failed to determine free disk space: {error}"
         ))),
@@ -377,7 +378,7 @@ mod tests {
 
     #[test]
     fn low_free_space_is_a_warning_and_a_full_disk_is_a_problem() {
-        let severity = |free| check_free_space(free, "disk").severity;
+        let severity = |free| check_free_space(free, false, "disk").severity;
         assert_eq!(severity(FREE_SPACE_RESERVE_BYTES - 1), Severity::Problem);
         assert_eq!(severity(FREE_SPACE_LOW_BYTES - 1), Severity::Warning);
         assert_eq!(severity(FREE_SPACE_LOW_BYTES), Severity::Ok);

@@ -126,7 +126,11 @@ fn check_member(member: &MemberReport, report: &Report, status: &Status) -> Vec<
             "{node} at {address} is not responding: {error}. Check its process and its log; if its disk is lost, run `levada cluster replace {node}`"
         ))];
     };
-    let mut findings = vec![check_free_space(usable_free_bytes(health), node)];
+    let is_rejecting = health
+        .capacity
+        .as_ref()
+        .is_some_and(|capacity| capacity.disk_level != "normal");
+    let mut findings = vec![check_free_space(health.disk_free_bytes, is_rejecting, node)];
     findings.extend(member_health::findings(node, health, status));
     let ahead = health.clock_ahead_ms;
     // The clock can't be measured more exactly than the time that the request took.
@@ -249,16 +253,6 @@ fn change(status: &Status, report: Option<&Report>) -> Option<Finding> {
     )))
 }
 
-/// A node also counts as full while its next checkpoints would use up the free space.
-fn usable_free_bytes(health: &levada_admin_model::report::Health) -> u64 {
-    match &health.capacity {
-        Some(capacity) if capacity.disk_level != "normal" => health
-            .disk_free_bytes
-            .min(levada_node::FREE_SPACE_RESERVE_BYTES - 1),
-        _ => health.disk_free_bytes,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
@@ -294,6 +288,17 @@ mod tests {
     #[test]
     fn healthy_cluster_has_no_warnings() {
         assert_eq!(worst(|_, _| {}).0, Severity::Note);
+    }
+
+    #[test]
+    fn disk_that_pending_writes_fill_is_reported_with_its_free_space() {
+        let (severity, text) = worst(|_, report| {
+            report["members"][1]["disk_free_bytes"] = json!(400 << 20);
+            report["members"][1]["capacity"] =
+                json!({ "memory_level": "normal", "disk_level": "limited" });
+        });
+        assert_eq!(severity, Severity::Problem);
+        assert!(text.contains("the disk is full (400 MiB free)"), "{text}");
     }
 
     #[test]

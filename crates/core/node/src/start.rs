@@ -98,17 +98,20 @@ async fn start_once(
     };
     let (opened, membership) = match open.await {
         Ok(opened) => opened,
-        Err(StartFailure::Failed(StartError::Memory(_))) => {
+        Err(StartFailure::Failed(StartError::Memory(cause))) => {
             let checkpoints = early.stores.checkpoints.clone();
             let needed = environment
                 .host
                 .blocking
                 .run(move || measure_checkpoints(&checkpoints))
                 .await;
-            let error = StartError::Memory(memory_shortage(
-                &environment.host.memory,
-                needed.unwrap_or(0),
-            ));
+            let error = StartError::Memory(match needed {
+                Ok(Ok(bytes)) => memory_shortage(&environment.host.memory, bytes),
+                Ok(Err(error)) => {
+                    format!("{cause}. Raise the limit; failed to estimate by how much: {error}")
+                }
+                Err(_) => cause,
+            });
             return Err(abort_start(early, error.into()).await);
         }
         Err(error) => return Err(abort_start(early, error).await),

@@ -7,6 +7,7 @@ use levada_capacity::{Cache, Level, MemoryPool, StateGauge, StateUsage};
 use levada_engine::{Partition, StateSize};
 use levada_storage::CheckpointStore;
 use levada_storage::blocks::{BlockStore, INDEX_BYTES_PER_BLOCK};
+use levada_storage::checkpoint::CheckpointError;
 use levada_types::rows::Row;
 
 /// While a checkpoint is loaded, the resident size is measured after this many bytes of rows. Indexes can take a hundred
@@ -75,15 +76,17 @@ pub fn memory_shortage(pool: &MemoryPool, state_bytes: u64) -> String {
 }
 
 /// Estimates the memory that all checkpoints take once they are loaded. Blocks the thread.
-pub fn measure_checkpoints(checkpoints: &CheckpointStore) -> u64 {
-    let sizes = checkpoints.partitions().into_iter().filter_map(|id| {
-        let checkpoint = checkpoints.get(id).ok()??;
-        checkpoint
-            .pages
-            .read_rows(|rows| Partition::measure_rows(id, rows))
-            .ok()
-    });
-    state_memory(sizes.sum())
+pub fn measure_checkpoints(checkpoints: &CheckpointStore) -> Result<u64, CheckpointError> {
+    let mut bytes = 0;
+    for id in checkpoints.partitions() {
+        if let Some(checkpoint) = checkpoints.get(id)? {
+            let size = checkpoint
+                .pages
+                .read_rows(|rows| Partition::measure_rows(id, rows))?;
+            bytes += state_memory(size);
+        }
+    }
+    Ok(bytes)
 }
 
 /// Passes `rows` to `load`. Fails with `OutOfMemory` if the process nears its limit first.

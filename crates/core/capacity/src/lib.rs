@@ -18,4 +18,4 @@ pub use admission::{Demand, Level, heaviest_accounts};
 pub use machine::{available_memory, resident_probe};
 pub use pool::{Cache, MEMORY_LIMIT_MIN, MemoryPool, ResidentProbe, StateGauge, StateUsage, Work};
 pub use semaphore::{Buffer, FairSemaphore, Holder, Permit, SemaphoreUsage};
-pub use write_window::WriteWindow;
+pub use write_window::{WriteWindow, run_write};

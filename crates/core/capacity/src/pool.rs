@@ -209,6 +209,12 @@ impl MemoryPool {
         self.size() / 2
     }
 
+    /// The most that a part of the state may take if the node can move it to disk, such as tails or unsaved changes.
+    pub fn movable_state_limit(&self) -> u64 {
+        let parts = if self.level() == Level::Normal { 8 } else { 64 };
+        self.state_limit() / parts
+    }
+
     /// The size of the state at which a level starts.
     pub fn threshold(&self, level: Level) -> u64 {
         self.state_limit() / 100 * STATE_PERCENT[level as usize]

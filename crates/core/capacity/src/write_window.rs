@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::{FairSemaphore, Holder};
+use crate::{FairSemaphore, Holder, Permit};
 
 /// How long a write counts. A slower one may be waiting for a partition without a leader, and must not block others.
 const HOLD_MAX: Duration = Duration::from_secs(1);
@@ -40,13 +40,18 @@ impl WriteWindow {
             .bytes
             .acquire(holder, bytes.clamp(1, self.charge_max))
             .await;
-        let mut write = pin!(write);
-        if let Ok(result) = timeout(HOLD_MAX, &mut write).await {
-            return result;
-        }
-        drop(permit);
-        write.await
+        run_write(permit, write).await.0
     }
+}
+
+/// Runs `write` while it holds `permit`. Returns the permit too, unless the write was so slow that it had to release it.
+pub async fn run_write<T>(permit: Permit, write: impl Future<Output = T>) -> (T, Option<Permit>) {
+    let mut write = pin!(write);
+    if let Ok(result) = timeout(HOLD_MAX, &mut write).await {
+        return (result, Some(permit));
+    }
+    drop(permit);
+    (write.await, None)
 }
 
 #[cfg(test)]

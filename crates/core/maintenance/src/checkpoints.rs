@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
 
-use levada_capacity::Level;
 use levada_replica::Group;
 use levada_router::Router;
 use levada_types::PartitionId;
@@ -23,7 +22,7 @@ use crate::Maintenance;
 
 /// Maximum bytes of proposals since the last checkpoints, summed over all partitions: roughly what a restart replays.
 const UNCHECKPOINTED_BYTES_MAX: u64 = 64 * 1024 * 1024;
-/// Unsaved changes may take one of this many parts of the state's limit and of the free disk space, and this many bytes.
+/// Unsaved changes may take one of this many parts of the free disk space, and at least this many bytes.
 const UNSAVED_SHARE: u64 = 8;
 const UNSAVED_BYTES_MIN: u64 = 1 << 20;
 /// A partition with anything to replay is checkpointed this often, so that the log can be purged.
@@ -67,12 +66,8 @@ pub(crate) fn log_purge_error(group: &Group, error: &io::Error) {
 /// Writes the checkpoints that release the most memory, while unsaved changes take too much.
 async fn release_memory(router: &Router, retries: &mut Retries) {
     let memory = router.memory();
-    let share = if memory.level() == Level::Normal {
-        UNSAVED_SHARE
-    } else {
-        UNSAVED_SHARE * UNSAVED_SHARE
-    };
-    let bytes_max = (memory.state_limit() / share)
+    let bytes_max = memory
+        .movable_state_limit()
         .min(router.spare_bytes() / UNSAVED_SHARE)
         .max(UNSAVED_BYTES_MIN);
     if memory.state().checkpoint_bytes() <= bytes_max {

@@ -6,7 +6,6 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use levada_capacity::Level;
 use levada_engine::proto::{SealTails, command};
 use levada_engine::{FORMAT_MEMORY, Tail};
 use levada_replica::Group;
@@ -23,8 +22,6 @@ const AGE_MAX_MS: u64 = 60_000;
 const OLD_TAIL_BYTES_MIN: u64 = 16 << 10;
 /// Smaller tails are never sealed, because a block's entries in the indexes take a fifth of this.
 const TAIL_BYTES_MIN: u64 = 2 << 10;
-/// Tails may take one of this many parts of the state's limit.
-const STATE_SHARE: u64 = 8;
 /// The bytes that one command seals, which then wait in memory to be written.
 const COMMAND_BYTES: u64 = 4 << 20;
 /// The delay after a search under pressure that found little to seal.
@@ -47,13 +44,7 @@ pub(crate) async fn seal_tails(router: Router) {
             .map(|group| group.read(|partition| partition.size().tails))
             .sum();
         is_idle = std::mem::replace(&mut previous_total, total) == total;
-        let memory = router.memory();
-        let share = if memory.level() == Level::Normal {
-            STATE_SHARE
-        } else {
-            STATE_SHARE * STATE_SHARE
-        };
-        let bytes_max = memory.state_limit() / share;
+        let bytes_max = router.memory().movable_state_limit();
         if total > bytes_max {
             if seal_largest(&router, &groups, total - bytes_max / 2).await < COMMAND_BYTES {
                 sleep(IDLE_DELAY).await;

@@ -3,13 +3,12 @@
 //! That number depends on the disks and the network, so it is found by trial. In each period, the limit starts at its
 //! minimum, and grows for as long as the latency stays close to what it was there.
 
-use std::pin::pin;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use levada_capacity::{FairSemaphore, Permit};
+use levada_capacity::{FairSemaphore, Permit, run_write};
 use levada_types::AccountId;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 /// The small writes that one account may always have in progress, for each core.
 pub(super) const WRITES_PER_CORE_MIN: usize = 8;
@@ -19,8 +18,6 @@ const PERIOD_MS: u64 = 5_000;
 const LATENCY_FACTOR_MAX: f64 = 1.5;
 /// The fewest writes whose mean latency changes the limit.
 const ROUND_WRITES_MIN: u32 = 8;
-/// How long a write counts. A slower one may be waiting for a partition without a leader, and must not block others.
-const HOLD_MAX: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct WriteLimit {
@@ -132,21 +129,17 @@ impl WriteLimit {
 impl WriteSlot<'_> {
     /// Runs the write, and releases the slot.
     pub(crate) async fn run<T>(self, write: impl Future<Output = T>) -> T {
-        let mut write = pin!(write);
-        let Ok(result) = timeout(HOLD_MAX, &mut write).await else {
-            drop(self);
-            return write.await;
+        let (result, permit) = run_write(self.permit, write).await;
+        let Some(permit) = permit else {
+            return result;
         };
         let WriteLimit {
             slots, limit_min, ..
         } = self.limit;
         self.limit.update(|controller| {
-            controller.record(
-                self.permit.bytes(),
-                self.started.elapsed(),
-                *limit_min,
-                || slots.is_contended(),
-            )
+            controller.record(permit.bytes(), self.started.elapsed(), *limit_min, || {
+                slots.is_contended()
+            })
         });
         result
     }

@@ -163,7 +163,7 @@ fn expected<T>(what: impl Display) -> ParseResult<T> {
 }
 
 pub(super) fn memory_limit(text: &str) -> ParseResult<u64> {
-    let bytes = parse_size::parse_size(text.trim()).ok();
+    let bytes = super::tiering::size(text).ok();
     let bytes = bytes.filter(|bytes| *bytes >= levada_capacity::MEMORY_LIMIT_MIN);
     bytes.ok_or_else(|| {
         format!(

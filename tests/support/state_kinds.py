@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from support.aws import client
+from support.costly import wide_pattern
 from support.sqs import Client, ServiceError
 
 ACCOUNT = "111122223333"
@@ -300,6 +301,31 @@ def fill_metrics(api: Api, name: str) -> Iterator[int]:
     api.boto("cloudwatch").put_metric_data(Namespace=name, MetricData=data)
 
 
+def fill_rules(api: Api, name: str) -> Iterator[int]:
+    """Each node compiles the rules of a bus for its first event."""
+    events = api.boto("events")
+    events.create_event_bus(Name=name)
+    yield 0
+    for number in range(20):
+        pattern = wide_pattern(number)
+        events.put_rule(Name=str(number), EventBusName=name, EventPattern=pattern)
+        yield 1
+    count_rules(api, name)
+
+
+def count_rules(api: Api, name: str) -> int:
+    event = {"Source": "s", "DetailType": "t", "Detail": "{}", "EventBusName": name}
+    api.boto("events").put_events(Entries=[event])
+    return len(api.boto("events").list_rules(EventBusName=name)["Rules"])
+
+
+def delete_rules(api: Api, name: str) -> None:
+    events = api.boto("events")
+    for rule in events.list_rules(EventBusName=name)["Rules"]:
+        events.delete_rule(Name=rule["Name"], EventBusName=name)
+    events.delete_event_bus(Name=name)
+
+
 LARGE_ITEMS = tables(0, 16, 8_000, 10)
 KINDS = {
     "definitions": Kind(
@@ -308,6 +334,7 @@ KINDS = {
         lambda api, name: len(api.sqs("ListQueueTags", QueueUrl=api.url(name))["Tags"]),
         lambda api, name: api.sqs("DeleteQueue", QueueUrl=api.url(name)),
     ),
+    "rules": Kind("catalog", fill_rules, count_rules, delete_rules),
     "small-backlogs": queues(1, lambda _: {"MessageBody": text(24_000)}),
     "fair-groups": queues(500, grouped),
     "fifo-groups": queues(

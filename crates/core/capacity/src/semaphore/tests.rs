@@ -76,3 +76,33 @@ fn classes_share_the_capacity_and_cannot_block_each_other() {
     let permits = Vec::from_iter(std::iter::from_fn(|| third.try_acquire(owner(1), 1)));
     assert_eq!(permits.len(), 25);
 }
+
+#[test]
+fn new_account_overtakes_the_backlog_of_another() {
+    let semaphore = FairSemaphore::new(2);
+    let first = semaphore.try_acquire(owner(1), 1).unwrap();
+    let mut backlog = Box::pin(semaphore.acquire(owner(1), 1));
+    assert!((&mut backlog).now_or_never().is_none());
+    let _second = semaphore.try_acquire(owner(2), 1).unwrap();
+    let mut third = Box::pin(semaphore.acquire(owner(3), 1));
+    assert!((&mut third).now_or_never().is_none());
+    drop(first);
+    assert!((&mut backlog).now_or_never().is_none());
+    assert!(third.now_or_never().is_some());
+}
+
+#[test]
+fn large_request_is_not_overtaken_by_a_busy_account() {
+    let semaphore = FairSemaphore::new(8);
+    let mut held = Vec::from_iter(std::iter::from_fn(|| semaphore.try_acquire(owner(1), 1)));
+    let other = semaphore.charge(owner(3), 3);
+    let mut small = Box::pin(semaphore.acquire(owner(1), 1));
+    let mut large = Box::pin(semaphore.acquire(owner(2), 100));
+    assert!((&mut small).now_or_never().is_none());
+    assert!((&mut large).now_or_never().is_none());
+    held.pop();
+    let large = large.now_or_never().unwrap();
+    assert!((&mut small).now_or_never().is_none());
+    drop((held, other, large, small));
+    assert_eq!((semaphore.held(), semaphore.is_contended()), (0, false));
+}

@@ -140,3 +140,41 @@ pub(crate) async fn wait_for_disk(pool: &MemoryPool, blocks: &BlockStore) {
         tokio::time::sleep(DISK_POLL_INTERVAL).await;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use levada_capacity::MEMORY_LIMIT_MIN;
+    use levada_storage::WorkMode;
+    use levada_storage::blocks::{BlockId, BlockOptions};
+    use levada_types::PartitionId;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn replica_waits_while_the_disk_is_behind() {
+        let pool = MemoryPool::new(MEMORY_LIMIT_MIN, Box::new(|| 0));
+        let allowance = pool.allowance(Cache::UnwrittenBlocks);
+        let options = BlockOptions {
+            unwritten_bytes: allowance,
+            work: WorkMode::Manual,
+            ..BlockOptions::default()
+        };
+        let dir = tempfile::tempdir().unwrap();
+        let blocks = BlockStore::open(dir.path(), options).unwrap();
+        let put = |first| {
+            let id = BlockId {
+                partition: PartitionId::CATALOG,
+                log: 1,
+                first,
+            };
+            blocks.put(id, vec![(first, vec![0; allowance * 3 / 2].into())]);
+        };
+        put(1);
+        assert!(wait_for_disk(&pool, &blocks).now_or_never().is_some());
+        put(2);
+        assert!(wait_for_disk(&pool, &blocks).now_or_never().is_none());
+        while blocks.work() {}
+        assert!(wait_for_disk(&pool, &blocks).now_or_never().is_some());
+    }
+}

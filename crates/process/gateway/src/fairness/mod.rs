@@ -4,6 +4,8 @@
 //! that has started before it. A busy node therefore lets the excess wait here, where each account has its own queue.
 
 mod sharing;
+#[cfg(test)]
+mod tests;
 mod write_limit;
 
 use std::sync::Arc;
@@ -63,6 +65,33 @@ impl Fairness {
             in_progress: AtomicUsize::new(0),
         }
     }
+
+    /// `now_ms` returns the cluster time.
+    async fn take_turn(
+        &self,
+        account: Option<AccountId>,
+        action: &str,
+        bytes: usize,
+        now_ms: impl FnOnce() -> u64,
+    ) -> Turn<'_> {
+        let is_busy = self.in_progress.fetch_add(1, Relaxed) >= UNLIMITED_REQUESTS_MAX;
+        let mut turn = Turn {
+            in_progress: &self.in_progress,
+            write: None,
+        };
+        let is_shared = is_busy && self.sharing.is_shared();
+        let cost = 1 + bytes / BYTES_PER_REQUEST;
+        if is_shared && WRITE_PREFIXES.iter().any(|verb| action.starts_with(verb)) {
+            turn.write = Some(self.writes.acquire(account, cost, now_ms()).await);
+        } else if is_shared || (is_busy && cost > 1) {
+            let _start = self
+                .starts
+                .acquire(account, cost.min(STARTS_PER_CORE / 2))
+                .await;
+            tokio::task::yield_now().await;
+        }
+        turn
+    }
 }
 
 impl Gateway {
@@ -73,30 +102,13 @@ impl Gateway {
         action: &str,
         bytes: usize,
     ) -> Turn<'_> {
-        let Fairness {
-            starts,
-            writes,
-            sharing,
-            in_progress,
-        } = &self.fairness;
-        let is_busy = in_progress.fetch_add(1, Relaxed) >= UNLIMITED_REQUESTS_MAX;
-        let mut turn = Turn {
-            in_progress,
-            write: None,
-        };
-        if let (Some(account), Ok(host)) = (account, self.host()) {
-            sharing.observe(account, host.broker());
+        if let (Some(account), Ok(host)) = (account, self.host())
+            && self.fairness.sharing.observe(account)
+        {
+            Sharing::report(host.broker());
         }
-        let (is_shared, cost) = (
-            is_busy && sharing.is_shared(),
-            1 + bytes / BYTES_PER_REQUEST,
-        );
-        if is_shared && WRITE_PREFIXES.iter().any(|verb| action.starts_with(verb)) {
-            turn.write = Some(writes.acquire(account, cost, self.now_ms()).await);
-        } else if is_shared || (is_busy && cost > 1) {
-            let _start = starts.acquire(account, cost.min(STARTS_PER_CORE / 2)).await;
-            tokio::task::yield_now().await;
-        }
-        turn
+        self.fairness
+            .take_turn(account, action, bytes, || self.now_ms())
+            .await
     }
 }

@@ -50,16 +50,20 @@ impl Sharing {
         self.created.elapsed().as_secs() < self.shared_until.load(Relaxed)
     }
 
-    /// Records a call of `account`, and tells the peers at most once a second if it follows that of another.
-    pub(super) fn observe(&self, account: AccountId, broker: &Broker) {
+    /// Records a call of `account`. Returns true, at most once a second, if it follows that of another account.
+    pub(super) fn observe(&self, account: AccountId) -> bool {
         let number = account.number();
-        if self.last_account.load(Relaxed) != number
-            && self.last_account.swap(number, Relaxed) != NO_ACCOUNT
+        if self.last_account.load(Relaxed) == number
+            || self.last_account.swap(number, Relaxed) == NO_ACCOUNT
         {
-            let until = self.extend();
-            if self.reported.swap(until, Relaxed) != until {
-                broker.peers().broadcast(Channel::Sharing, &Bytes::new());
-            }
+            return false;
         }
+        let until = self.extend();
+        self.reported.swap(until, Relaxed) != until
+    }
+
+    /// Tells the peers that the cluster is shared.
+    pub(super) fn report(broker: &Broker) {
+        broker.peers().broadcast(Channel::Sharing, &Bytes::new());
     }
 }

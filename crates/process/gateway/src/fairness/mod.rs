@@ -23,8 +23,10 @@ use crate::front::Gateway;
 const STARTS_PER_CORE: usize = 16;
 /// A body of this size takes about as long as a small request takes in total.
 const BYTES_PER_REQUEST: usize = 32 << 10;
-/// Up to this many requests in progress delay others too little to be worth limiting.
-const UNLIMITED_REQUESTS_MAX: usize = 8;
+/// Up to this many requests in progress delay others too little to be worth pacing.
+const UNPACED_REQUESTS_MAX: usize = 8;
+/// Up to this many small writes in progress for each core, a limit would cost batching and gain other accounts little.
+const UNLIMITED_WRITES_PER_CORE: usize = 32;
 /// Actions with these prefixes store data, and never wait for anything else.
 const WRITE_PREFIXES: [&str; 6] = [
     "Send",
@@ -41,18 +43,23 @@ pub(crate) struct Fairness {
     starts: FairSemaphore,
     writes: WriteLimit,
     pub(crate) sharing: Arc<Sharing>,
-    in_progress: AtomicUsize,
+    calls: AtomicUsize,
+    /// The cost of the writes in progress, including those that wait. Long polls must not count as load.
+    write_cost: AtomicUsize,
+    unlimited_write_cost: usize,
 }
 
 /// Counts a call as in progress until it is dropped.
 pub(crate) struct Turn<'a> {
-    in_progress: &'a AtomicUsize,
+    fairness: &'a Fairness,
+    write_cost: usize,
     pub(crate) write: Option<WriteSlot<'a>>,
 }
 
 impl Drop for Turn<'_> {
     fn drop(&mut self) {
-        self.in_progress.fetch_sub(1, Relaxed);
+        self.fairness.calls.fetch_sub(1, Relaxed);
+        self.fairness.write_cost.fetch_sub(self.write_cost, Relaxed);
     }
 }
 
@@ -62,7 +69,9 @@ impl Fairness {
             starts: FairSemaphore::new(cores * STARTS_PER_CORE),
             writes: WriteLimit::new(cores * write_limit::WRITES_PER_CORE_MIN),
             sharing: Sharing::new(),
-            in_progress: AtomicUsize::new(0),
+            calls: AtomicUsize::new(0),
+            write_cost: AtomicUsize::new(0),
+            unlimited_write_cost: cores * UNLIMITED_WRITES_PER_CORE,
         }
     }
 
@@ -74,16 +83,20 @@ impl Fairness {
         bytes: usize,
         now_ms: impl FnOnce() -> u64,
     ) -> Turn<'_> {
-        let is_busy = self.in_progress.fetch_add(1, Relaxed) >= UNLIMITED_REQUESTS_MAX;
+        let cost = 1 + bytes / BYTES_PER_REQUEST;
+        let is_write = WRITE_PREFIXES.iter().any(|verb| action.starts_with(verb));
+        let write_cost = if is_write { cost } else { 0 };
+        let is_busy = self.calls.fetch_add(1, Relaxed) >= UNPACED_REQUESTS_MAX;
+        let is_saturated =
+            self.write_cost.fetch_add(write_cost, Relaxed) + write_cost > self.unlimited_write_cost;
         let mut turn = Turn {
-            in_progress: &self.in_progress,
+            fairness: self,
+            write_cost,
             write: None,
         };
-        let is_shared = is_busy && self.sharing.is_shared();
-        let cost = 1 + bytes / BYTES_PER_REQUEST;
-        if is_shared && WRITE_PREFIXES.iter().any(|verb| action.starts_with(verb)) {
+        if is_write && is_saturated && self.sharing.is_shared() {
             turn.write = Some(self.writes.acquire(account, cost, now_ms()).await);
-        } else if is_shared || (is_busy && cost > 1) {
+        } else if is_busy && (cost > 1 || (!is_write && self.sharing.is_shared())) {
             let _start = self
                 .starts
                 .acquire(account, cost.min(STARTS_PER_CORE / 2))

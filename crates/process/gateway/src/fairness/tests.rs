@@ -34,12 +34,22 @@ async fn writes_are_limited_only_while_another_account_is_active() {
         "peers are told once a second"
     );
     let flood = start_sends(&fairness, 1);
-    assert_eq!(flood.len(), UNLIMITED_REQUESTS_MAX + WRITES_PER_CORE_MIN);
+    assert_eq!(flood.len(), UNLIMITED_WRITES_PER_CORE + WRITES_PER_CORE_MIN);
     assert_eq!(start_sends(&fairness, 2).len(), WRITES_PER_CORE_MIN / 2);
     drop(flood);
 
     tokio::time::sleep(Duration::from_secs(60)).await;
     assert_eq!(start_sends(&fairness, 2).len(), 100);
+}
+
+#[tokio::test(start_paused = true)]
+async fn long_polls_do_not_limit_writes() {
+    let fairness = Fairness::new(1);
+    fairness.sharing.observe(account(2));
+    let poll = |_| fairness.take_turn(Some(account(2)), "ReceiveMessage", 100, || 0);
+    let _polls = join_all((0..100).map(poll)).await;
+    let sends = start_sends(&fairness, 1);
+    assert_eq!(sends.len(), UNLIMITED_WRITES_PER_CORE + WRITES_PER_CORE_MIN);
 }
 
 #[tokio::test(start_paused = true)]

@@ -2,7 +2,7 @@
 //!
 //! An account can acquire only while it would hold no more than is free. One account therefore gets about half of the
 //! capacity, and each further account half of the rest, even if no permit is ever released. An account's requests are
-//! served in order, and among accounts the one that holds least comes first.
+//! served in order. Among accounts, the one that holds least comes first, and those that hold the same take turns.
 //!
 //! Several classes can share one capacity, of which each gets at most half. A class that holds nothing admits one request
 //! whatever the others hold, so a task can wait for one class while it holds another.
@@ -54,6 +54,8 @@ struct State {
     capacity: usize,
     held: usize,
     classes: Vec<Class>,
+    /// The last [`Waiter::ticket`].
+    tickets: u64,
 }
 
 #[derive(Debug, Default)]
@@ -78,6 +80,8 @@ struct Waiter {
     holder: Holder,
     amount: usize,
     since: Instant,
+    /// Orders the accounts' first requests by when they became the first.
+    ticket: u64,
     sender: oneshot::Sender<Permit>,
 }
 
@@ -130,7 +134,7 @@ impl State {
         class.update(holder.account);
     }
 
-    /// Among the requests that fit, grants the oldest of the accounts that hold least. Returns it with its class.
+    /// Among the requests that fit, grants the next of the accounts that hold least. Returns it with its class.
     fn grant_next(&mut self) -> Option<(usize, Waiter)> {
         loop {
             let heads = self.classes.iter().enumerate().flat_map(|(index, class)| {
@@ -143,12 +147,15 @@ impl State {
                 .filter(|(_, class, head)| {
                     head.sender.is_closed() || self.admits(class, head.holder.account, head.amount)
                 })
-                .min_by_key(|(_, class, head)| (class.held_by(head.holder.account), head.since))?;
+                .min_by_key(|(_, class, head)| (class.held_by(head.holder.account), head.ticket))?;
             let account = head.holder.account;
             let class = &mut self.classes[index];
             let queue = class.waiters.get_mut(&account)?;
             let waiter = queue.pop_front()?;
-            if queue.is_empty() {
+            if let Some(next) = queue.front_mut() {
+                self.tickets += 1;
+                next.ticket = self.tickets;
+            } else {
                 class.waiters.remove(&account);
             }
             if !waiter.sender.is_closed() {
@@ -185,6 +192,7 @@ impl FairSemaphore {
             capacity,
             held: 0,
             classes,
+            tickets: 0,
         }));
         std::array::from_fn(|class| Self {
             state: Arc::clone(&state),
@@ -257,6 +265,8 @@ impl FairSemaphore {
         let (sender, receiver) = oneshot::channel();
         {
             let mut state = self.lock();
+            state.tickets += 1;
+            let ticket = state.tickets;
             let class = &mut state.classes[self.class];
             let queue = class.waiters.entry(holder.account).or_default();
             if queue.len() == queue.capacity() {
@@ -266,6 +276,7 @@ impl FairSemaphore {
                 holder,
                 amount,
                 since: Instant::now(),
+                ticket,
                 sender,
             });
             class.update(holder.account);

@@ -80,15 +80,16 @@ fn classes_share_the_capacity_and_cannot_block_each_other() {
 #[test]
 fn new_account_overtakes_the_backlog_of_another() {
     let semaphore = FairSemaphore::new(2);
-    let first = semaphore.try_acquire(owner(1), 1).unwrap();
-    let mut backlog = Box::pin(semaphore.acquire(owner(1), 1));
-    assert!((&mut backlog).now_or_never().is_none());
-    let _second = semaphore.try_acquire(owner(2), 1).unwrap();
-    let mut third = Box::pin(semaphore.acquire(owner(3), 1));
-    assert!((&mut third).now_or_never().is_none());
+    let [first, _second] = [1, 2].map(|account| semaphore.try_acquire(owner(account), 1).unwrap());
+    let mut waiting = [1, 1, 3].map(|account| Box::pin(semaphore.acquire(owner(account), 1)));
+    for request in &mut waiting {
+        assert!(request.now_or_never().is_none());
+    }
+    let [oldest, mut backlog, new] = waiting;
     drop(first);
+    drop(oldest.now_or_never().unwrap());
     assert!((&mut backlog).now_or_never().is_none());
-    assert!(third.now_or_never().is_some());
+    assert!(new.now_or_never().is_some());
 }
 
 #[test]

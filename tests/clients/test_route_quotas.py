@@ -59,7 +59,9 @@ def test_pipes_that_enlarge_messages_wait_in_a_full_account(node):
     before = tenant.stored()
     pipes = [new_pipe(tenant, first, second), new_pipe(tenant, second, first)]
     eventually(lambda: "stored_bytes quota" in errors(tenant))
-    assert before < tenant.stored() < 2_200_000
+    # Writes in flight can exceed the overdraft limit by their size, which is that of the circulating messages.
+    limit = 1_000_000 + (1 << 20)
+    assert before < tenant.stored() < limit + (limit - before)
     tenant("pipes").delete_pipe(Name=pipes[1].split("/")[1])
     tenant.limit(stored_bytes="unlimited")
     assert len(receive_all(tenant("sqs"), second_url, 200)) >= 200

@@ -31,7 +31,7 @@ async fn writes_are_limited_only_while_another_account_is_active() {
     assert!(fairness.sharing.observe(account(2)));
     assert!(
         !fairness.sharing.observe(account(1)),
-        "peers are told once a second"
+        "broadcasts are limited to one per second"
     );
     let flood = start_sends(&fairness, 1);
     assert_eq!(flood.len(), UNLIMITED_WRITES_PER_CORE + WRITES_PER_CORE_MIN);
